@@ -1,7 +1,7 @@
 // Prepares a fresh machine: installs the npm packages and nats-server, and builds. It imports only Node's own
 // modules, because no package is installed yet, and returns quickly when everything is in place.
 //   node scripts/setup.mjs           all steps
-//   node scripts/setup.mjs test      the same, and a C compiler, strace and Chromium for the tests
+//   node scripts/setup.mjs test      the same, and a C compiler, strace, Redis and Chromium for the tests
 //   node scripts/setup.mjs packages  only the npm packages
 //   node scripts/setup.mjs build     the packages and the build (the simulator needs no nats-server)
 //   node scripts/setup.mjs prepare   the same, as npm's hook: makes the checkout installable

@@ -77,6 +77,7 @@ const modules: Readonly<Record<string, Module>> = {
       "consul",
       "ioredis",
       "kvorum",
+      "lua-redis-wasm",
       "minio",
       "playwright-core",
       "redis",
@@ -111,7 +112,7 @@ const real: readonly RegExp[] = [
   /^adapters\/(unstorage|express-session|opentelemetry)\.ts$/,
   /^client\/(base\/sharing|requests\/transport\/(defaults|environment|(deno|node|socket)-fetch|watch-channel|platform)|testing\/fixture)\.ts$/,
   /^sim\/(main|cli)[^/]*\.ts$/,
-  /^sim\/kit\/real-world\.ts$/,
+  /^sim\/(kit\/real-world|focused\/lua-code)\.ts$/,
   /^(web|test|bench)\//,
   testing,
 ];

@@ -12,6 +12,7 @@ export { ReplyWriter } from "./redis/reply.ts";
 export type { ScriptRunner } from "./redis/scripts/batch.ts";
 export { evaluateBatch } from "./redis/scripts/evaluator.ts";
 export { Lua } from "./redis/scripts/lua.ts";
+export { replyOfPlain } from "./redis/scripts/plain-reply.ts";
 export { Scripts } from "./redis/scripts/scripts.ts";
 export { ScriptThread } from "./redis/scripts/thread.ts";
 export { RedisServer } from "./redis/server.ts";

@@ -2,7 +2,6 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, isAbsolute, relative } from "node:path";
 import { build, normalizePath } from "vite";
-import { luaPackage } from "./layout.mjs";
 
 /**
  * Bundles the server, which starts faster as one script (ADR 69). Its loader passes `bundleUrl`.
@@ -34,7 +33,7 @@ export async function threadModule(entry) {
 
 /** @returns {Promise<string>} the code of the thread that runs Redis scripts */
 export function luaThread() {
-  return bundle("dist/router/compat/redis/scripts/thread-main.js", {}, [], luaPackage);
+  return bundle("dist/router/compat/redis/scripts/thread-main.js", {}, [], true);
 }
 
 /** @typedef {{ paths?: Record<string, string>, intro?: string }} Output - `paths` maps remaining aliases */
@@ -55,21 +54,18 @@ async function writeBundle(entry, file, output) {
  * @param {string} entry
  * @param {Output} output
  * @param {import("vite").Plugin[]} plugins
- * @param {string} [included] - a package to include. Such a bundle also omits every module that it does not
- *   use.
+ * @param {boolean} [omitsUnused] - omit every module that the entry does not use
  * @returns {Promise<string>} the script
  */
-async function bundle(entry, output, plugins, included) {
+async function bundle(entry, output, plugins, omitsUnused = false) {
   /** @param {string} specifier */
-  const isPackage = (specifier) =>
-    !/^[.#\0]/.test(specifier) && !isAbsolute(specifier) && specifier !== included;
+  const isPackage = (specifier) => !/^[.#\0]/.test(specifier) && !isAbsolute(specifier);
   const result = await build({
     configFile: false,
     publicDir: false,
     logLevel: "warn",
     plugins,
     ssr: {
-      noExternal: included === undefined ? [] : [included],
       resolve: { conditions: entry.endsWith(".ts") ? ["source"] : [] },
     },
     build: {
@@ -81,7 +77,7 @@ async function bundle(entry, output, plugins, included) {
         // A busy machine is no reason for a warning.
         checks: { pluginTimings: false },
         external: (specifier) => isPackage(specifier) || specifier in (output.paths ?? {}),
-        ...(included === undefined ? {} : { treeshake: { moduleSideEffects: false } }),
+        ...(omitsUnused ? { treeshake: { moduleSideEffects: false } } : {}),
         output: {
           ...output,
           format: "cjs",

@@ -75,14 +75,16 @@ async function assembleLua() {
   const thread = `${luaFolder}/thread-2.cjs`;
   write(thread, await luaThread());
   const source = `node_modules/${luaPackage}`;
-  const notices = read(`${source}/THIRD_PARTY_NOTICES.md`);
-  write(
-    luaLicences,
-    `# Licences\n\n## ${luaPackage}\n\n${read(`${source}/LICENSE`)}\n## lua and its libraries\n\n${notices}`,
-  );
-  const engine = ["redis_lua.mjs", "redis_lua.wasm"];
-  for (const file of engine) copyFileSync(`${source}/dist/${file}`, `${luaFolder}/${file}`);
-  return [thread, luaLicences, ...engine.map((file) => `${luaFolder}/${file}`)];
+  const sections = [
+    `## ${luaPackage}\n\n${read(`${source}/LICENSE`)}`,
+    // The package omits this notice.
+    `## lua\n\n${read("scripts/setup/lua-licence.txt")}`,
+    `## The libraries of lua\n\n${read(`${source}/THIRD_PARTY_NOTICES.md`)}`,
+  ];
+  write(luaLicences, `# Licences\n\n${sections.join("\n")}`);
+  const engine = `${luaFolder}/redis_lua.wasm`;
+  copyFileSync(`${source}/dist/redis_lua.wasm`, engine);
+  return [thread, luaLicences, engine];
 }
 
 /**

@@ -13,6 +13,7 @@ import {
   packagesAreStale,
   pathFolders,
   planInstall,
+  redisTools,
   serverProblem,
   strace,
 } from "./plan.mjs";
@@ -110,11 +111,16 @@ export function installBrowser() {
   return install(chromium, () => process.env["KVORUM_TEST_CHROMIUM"] ?? names.map(findProgram).find(Boolean));
 }
 
-/** On Linux, tests slow a disk through a library that they compile, and trace the real syncs (R2). */
+/**
+ * On Linux, tests slow a disk through a library that they compile, trace the real syncs (R2), and compare
+ * scripts with Redis (R134). test/lua/redis-server.ts looks for the same programs.
+ */
 export async function installLinuxTools() {
   if (process.platform !== "linux") return;
   await install(compiler, () => findProgram("cc"));
   await install(strace, () => findProgram("strace"));
+  if (findProgram("apt-get"))
+    await install(redisTools, () => findProgram("redis-server") ?? findProgram("redis-check-rdb"));
 }
 
 /** @param {string[]} packages - by their names in Debian */

@@ -111,6 +111,12 @@ export const chromium = {
 /** @type {Program} */
 export const compiler = { name: "gcc", byHand: "install a C compiler as cc", notFrom: ["brew"] };
 
+/**
+ * It contains the server's program, as `redis-check-rdb`. The package `redis-server` would start a service.
+ * @type {Program}
+ */
+export const redisTools = { name: "redis-tools", byHand: "put redis-server on your PATH" };
+
 /** @type {Program} */
 export const strace = { name: "strace", byHand: "put strace on your PATH", notFrom: ["brew"] };
 

@@ -1,4 +1,3 @@
-import { load } from "lua-redis-wasm";
 import {
   Cursors,
   Databases,
@@ -14,13 +13,14 @@ import type { Router } from "#router/routing";
 import type { Clock, Random } from "#runtime";
 import type { Endpoint, Front } from "../cluster/endpoint.ts";
 import { SimNode } from "../cluster/sim-node.ts";
+import { luaCode } from "./lua-code.ts";
 import type { FocusedRun } from "./run.ts";
 
 /** The timeout of the Redis API's requests to shards. */
 const timeoutMs = 5000;
 
 /** Its state is restored after each script, so all runs can share it. */
-const lua = await Lua.start(load);
+const lua = new Lua(luaCode);
 /** The connections of a process share its scripts. */
 const scriptsByRouter = new WeakMap<Router, Scripts>();
 

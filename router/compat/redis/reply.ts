@@ -19,6 +19,23 @@ export class ReplyError extends Error {
 /** RESP2's null array: the reply to an aborted transaction. */
 export const nullArray: unique symbol = Symbol("no array");
 
+export type ReplyType = "double" | "bigNumber" | "verbatim" | "map" | "set";
+
+/** A script's reply of a type that only RESP3 has. RESP2 sends its content. */
+export class TypedReply {
+  readonly type: ReplyType;
+  /** A map has each key before its value. A number has no line break. */
+  readonly content: Uint8Array | readonly Reply[];
+  /** Three Latin-1 characters, for `verbatim`. */
+  readonly format: string;
+
+  constructor(type: ReplyType, content: Uint8Array | readonly Reply[], format = "") {
+    this.type = type;
+    this.content = content;
+    this.format = format;
+  }
+}
+
 /** Bytes are encoded as a bulk string, and a string as a simple string. */
 export type Reply =
   | string
@@ -28,6 +45,7 @@ export type Reply =
   | null
   | typeof nullArray
   | ReplyError
+  | TypedReply
   | readonly Reply[]
   | ReadonlyMap<string, Reply>;
 
@@ -56,6 +74,7 @@ export class ReplyWriter {
     else if (reply === nullArray) this.#text += protocol === 3 ? "_\r\n" : "*-1\r\n";
     else if (reply instanceof ReplyError) this.#text += `-${oneLine(reply.message)}\r\n`;
     else if (reply instanceof Map) this.#map(reply, protocol);
+    else if (reply instanceof TypedReply) this.#typed(reply, protocol);
     else this.#list(reply as readonly Reply[], protocol);
   }
 
@@ -84,6 +103,16 @@ export class ReplyWriter {
     }
   }
 
+  #typed({ type, content, format }: TypedReply, protocol: Protocol): void {
+    if (protocol === 2) this.write(content, protocol);
+    else if (!(content instanceof Uint8Array)) {
+      this.#text += type === "map" ? `%${content.length / 2}\r\n` : `~${content.length}\r\n`;
+      for (const reply of content) this.write(reply, protocol);
+    } else if (type === "verbatim")
+      this.#text += `=${content.length + 4}\r\n${format}:${latin1Of(content)}\r\n`;
+    else this.#text += `${type === "double" ? "," : "("}${latin1Of(content)}\r\n`;
+  }
+
   #list(list: readonly Reply[], protocol: Protocol): void {
     this.#text += `*${list.length}\r\n`;
     for (const reply of list) this.write(reply, protocol);
@@ -99,5 +128,6 @@ function oneLine(text: string): string {
 export function bytesOf(reply: Reply): number {
   if (reply instanceof Uint8Array || typeof reply === "string") return reply.length + 16;
   if (reply instanceof ReplyError) return reply.message.length + 16;
+  if (reply instanceof TypedReply) return bytesOf(reply.content);
   return Array.isArray(reply) ? reply.reduce((sum: number, one: Reply) => sum + bytesOf(one), 16) : 16;
 }

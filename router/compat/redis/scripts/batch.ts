@@ -4,6 +4,7 @@
  * @module
  */
 import type { TxnOp } from "#proto";
+import type { ReplyType } from "../reply.ts";
 
 export const scriptLimits = {
   sourceBytesMax: 262_144,
@@ -59,8 +60,8 @@ export interface Batch {
   readonly keys: readonly ReadKey[];
   /** The time of the first step. Each further one is a microsecond later, as commit times are. */
   readonly wallMicros: number;
-  /** For `math.random`. */
-  readonly seed: number;
+  /** For `math.random`: 128 random bits, so that no two batches draw the same numbers. */
+  readonly seed: string;
   /** The limit of one value. */
   readonly valueBytesMax: number;
   /** At most one job may write, because the keys span shards. */
@@ -75,6 +76,8 @@ export type PlainReply =
   | null
   | { readonly status: string }
   | { readonly error: string }
+  /** A type of RESP3. A map's content has each key before its value. */
+  | { readonly typed: ReplyType; readonly content: string | readonly PlainReply[]; readonly format?: string }
   | readonly PlainReply[];
 
 export type JobResult =

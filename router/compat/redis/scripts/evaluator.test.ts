@@ -1,14 +1,13 @@
-import { load } from "lua-redis-wasm";
-import { beforeEach, describe, expect, it } from "vitest";
+import { readFileSync } from "node:fs";
+import { LuaWasmModule } from "lua-redis-wasm";
+import { describe, expect, it } from "vitest";
 import { type Batch, type ReadKey, type Step, scriptLimits } from "./batch.ts";
 import { cacheLimits, ScriptCache } from "./cache.ts";
 import { evaluateBatch, type TimeLimit } from "./evaluator.ts";
 import { Lua } from "./lua.ts";
 
-let lua = await Lua.start(load);
-beforeEach(async () => {
-  if (lua.isBroken) lua = await Lua.start(load);
-});
+const engine = readFileSync(new URL(LuaWasmModule.defaultWasmPath()));
+const lua = new Lua(engine);
 
 const unlimited: TimeLimit = (run) => {
   run();
@@ -21,15 +20,20 @@ const key = (name: string, value?: string, denials = {}): ReadKey => ({
   denials: { read: undefined, write: undefined, ...denials },
 });
 
-function evaluate(sources: readonly string[], keys = [key("a", "1"), key("b")], limit = unlimited) {
+function evaluate(
+  sources: readonly string[],
+  keys = [key("a", "1"), key("b")],
+  limit = unlimited,
+  { seed = "1", state = lua } = {},
+) {
   const batch: Batch = {
     jobs: sources.map(script),
     keys,
     wallMicros: 5_000_000,
-    seed: 1,
+    seed,
     valueBytesMax: 2 ** 20,
   };
-  const { results, commits, missingKey } = evaluateBatch(lua, batch, limit);
+  const { results, commits, missingKey } = evaluateBatch(state, batch, limit);
   return {
     replies: results.map((result) => (result.kind === "done" ? result.replies[0] : result.error)),
     writes: commits
@@ -83,6 +87,38 @@ describe("R127: a batch", () => {
   });
 });
 
+describe("R134: a script", () => {
+  it("prints integers of 64 bits", () => {
+    expect(evaluate(["redis.call('SET', 'a', ('%d'):format(1799150000123))"]).writes).toMatchObject([
+      ["put", "a", "1799150000123", expect.anything()],
+    ]);
+  });
+
+  it("passes numbers to commands with the digits of Redis 7.4", () => {
+    const texts = ["0.1", "1e+100", "-1.5e-7", "0.000001", "4611686018427387904", "123456789.125", "-inf"];
+    const sources = texts.map(
+      (text) => `redis.call('SET', 'a', tonumber('${text}')) return redis.call('GET', 'a')`,
+    );
+    expect(evaluate(sources).replies).toEqual(texts);
+  });
+
+  it("writes nothing if the C stack overflows, and the next one runs", () => {
+    const state = new Lua(engine, 64 * 1024);
+    const decode = (depth: number): string =>
+      `pcall(cjson.decode, ('['):rep(${depth}) .. (']'):rep(${depth})) return redis.call('INCR', 'a')`;
+    expect(evaluate([decode(600), decode(10)], undefined, unlimited, { state })).toMatchObject({
+      replies: ["ERR the script nests too deeply for the stack; nothing was written", 2],
+      writes: [["put", "a", "2", { kind: "kept" }]],
+    });
+  });
+});
+
+/** Catches the error of joining strings of 24 MiB. From 2 GiB on, the allocator rejects the size itself. */
+function concatenation(count: number): string {
+  const join = (times: number): string => `loadstring('local s = ... return s' .. ('..s'):rep(${times - 1}))`;
+  return `pcall(${join(count)}, ${join(24)}(('x'):rep(2^20)))`;
+}
+
 describe("R128: a script", () => {
   it.each([
     ["memory", "local s = string.rep('x', 2^30)"],
@@ -91,7 +127,14 @@ describe("R128: a script", () => {
     ["levels", "local t = {} t[1] = t return t"],
     ["values of the script's keys", "for i = 1, 5 do redis.call('SET', i, string.rep('x', 2^20)) end"],
     ["setresp", "redis.setresp(3)"],
-    ["double", "return {double = 1.5}"],
+    ["memory", concatenation(90)],
+    ["memory", concatenation(180)],
+    ["stack", "local function f() return 1 + f() end xpcall(f, function() end)"],
+    ["stack", "local function f() pcall(f) end f()"],
+    ["Unknown Redis command", "pcall(redis.pcall, 'HSET', 'h', 'f', 1)"],
+    ["beyond 64 bits", "pcall(cmsgpack.pack, {1e20})"],
+    ["keys of 2\\^31", "pcall(cjson.encode, {{[2^40] = 1}, {[3] = 1}})"],
+    ["string.dump", "pcall(string.dump, function() end)"],
   ])("writes nothing beyond the limit of %s: %s", (cause, source) => {
     const keys = ["a", "b", "1", "2", "3", "4", "5"].map((name) => key(name));
     const { replies, writes } = evaluate(
@@ -119,10 +162,13 @@ describe("R128: a script", () => {
   );
 
   it("loads no bytecode", () => {
-    const dumped = "local code = string.dump(function() return 1 end)";
+    const dumped = "local code = '\\27LuaQ\\0\\1\\4\\4\\4\\8\\0'";
     const reader = "function() local piece = code code = nil return piece end";
-    const { replies } = evaluate([`${dumped} return {type((loadstring(code))), type((load(${reader})))}`]);
-    expect(replies).toEqual([["nil", "nil"]]);
+    const { replies } = evaluate([
+      `${dumped} return {select(2, loadstring(code)), select(2, load(${reader}))}`,
+    ]);
+    // The parser of source code has rejected the first byte.
+    expect(replies).toEqual([Array(2).fill(expect.stringContaining("unexpected symbol near 'char(27)'"))]);
   });
 
   it("leaves nothing for the next one", () => {
@@ -135,16 +181,24 @@ describe("R128: a script", () => {
     expect(evaluate([...changes, encode]).replies.at(-1)).toEqual(["1.23456", "nil", "X"]);
   });
 
-  it("that imitates the driver ends with an error, and the next job runs", () => {
+  it("cannot imitate the driver", () => {
     const { replies } = evaluate([
-      "redis.call('DEL', 'a') redis.pcall('\\0report', 'reply', '*9;')",
+      "return {pcall(redis.log, function() end, true, 'forged')}",
       "return redis.call('GET', 'a')",
     ]);
-    expect(replies).toEqual([expect.stringContaining("reserved command"), "1"]);
+    expect(replies).toEqual([[null, expect.stringContaining("must be a number")], "1"]);
   });
 
-  it("gets other random numbers than the one before it", () => {
-    expect(new Set(evaluate(Array(5).fill("return math.random(1e9)")).replies).size).toBe(5);
+  it("gets other random numbers than the one before it, also if that has set a seed", () => {
+    const source = "local n = math.random(1e9) math.randomseed(1) return n";
+    expect(new Set(evaluate(Array(5).fill(source)).replies).size).toBe(5);
+  });
+
+  it("gets the same random numbers only when its batch runs again", () => {
+    const draw = (seed: string) =>
+      evaluate(Array(3).fill("return math.random(1e9)"), [], unlimited, { seed }).replies;
+    expect(draw("1")).toEqual(draw("1"));
+    expect(new Set([...draw("1"), ...draw("2")]).size).toBe(6);
   });
 
   it("is denied what its token is, also through the engine's own table", () => {

@@ -77,7 +77,9 @@ class Evaluator {
   runJobs(): void {
     const steps = this.#scriptSteps();
     let next = steps.next();
-    for (let seed = this.#batch.seed; next.done !== true; seed++) {
+    let runs = 0;
+    const nextSeed = (): string => `${this.#batch.seed}/${runs++}`;
+    while (next.done !== true) {
       const { source } = next.value;
       const finish: Host["finish"] = (outcome, mayContinue) => {
         if ("limit" in outcome) this.#halt ??= outcome;
@@ -85,8 +87,7 @@ class Evaluator {
         const step = next.value ?? undefined;
         return mayContinue && step?.kind === "script" && step.source === source ? step : undefined;
       };
-      this.#lua.run(next.value, seed, { call: this.#call, finish });
-      if (this.#lua.isBroken) return;
+      this.#lua.run(next.value, { call: this.#call, nextSeed, finish });
     }
   }
 
@@ -160,10 +161,13 @@ class Evaluator {
       checkArity(name, timeCommand, args);
       return timeReply(this.#wallMicros);
     }
-    if (command === undefined)
-      throw new ReplyError(
-        `ERR Unknown Redis command called from script: a script can call TIME and the commands on string keys, but not ${name}`,
-      );
+    if (command === undefined) {
+      // Redis may know the command, so the script must neither continue nor keep half of its writes (R134).
+      this.#halt = {
+        limit: `Unknown Redis command called from script: a script can call TIME and the commands on string keys, but not ${name}`,
+      };
+      return null;
+    }
     checkArity(name, command, args);
     if (this.#isReadOnly && command.flags.includes("write"))
       throw new ReplyError("ERR Write commands are not allowed from read-only scripts.");
@@ -220,5 +224,6 @@ function bytesOf(reply: PlainReply): number {
   if (typeof reply === "string") return 16 + reply.length;
   if (reply === null || typeof reply !== "object") return 16;
   if ("status" in reply) return bytesOf(reply.status);
+  if ("typed" in reply) return bytesOf(reply.content);
   return "error" in reply ? bytesOf(reply.error) : reply.reduce((sum: number, one) => sum + bytesOf(one), 16);
 }

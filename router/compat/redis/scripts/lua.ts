@@ -1,12 +1,17 @@
 /** Runs scripts in the Lua 5.1 of Redis, which the library has compiled to WebAssembly (ADR 117). @module */
-import type { LoadOptions, LuaEngine, LuaWasmModule, ReplyValue } from "lua-redis-wasm";
-import { latin1Of } from "#proto";
-import { invariant } from "#runtime";
-import { redisVersion } from "../client-commands.ts";
-import { bytesOfText, compileErrorPrefix, type PlainReply, type Step, scriptLimits } from "./batch.ts";
-import { decodeReply, driver, reportCommand } from "./driver.ts";
+import { compileErrorPrefix, type PlainReply, type Step } from "./batch.ts";
+import { Abort } from "./engine/abort.ts";
+import { beforeNul } from "./engine/c-values.ts";
+import { widenCodecs } from "./engine/codecs.ts";
+import { driver } from "./engine/driver.ts";
+import { type Frame, Library } from "./engine/frame.ts";
+import { widenIntegers } from "./engine/integers.ts";
+import { Machine } from "./engine/machine.ts";
+import { RandomNumbers } from "./engine/random.ts";
+import { defineRedisTable, redisProperties } from "./engine/redis-table.ts";
+import { errorOf, pushReply, ReplyReader } from "./engine/replies.ts";
+import { widenStruct } from "./engine/struct.ts";
 
-export type LoadLua = (options: LoadOptions) => Promise<LuaWasmModule>;
 export type ScriptStep = Exclude<Step, { kind: "command" }>;
 
 /** The message names the limit that a run has exceeded. */
@@ -15,6 +20,8 @@ export type Outcome = { readonly reply: PlainReply } | { readonly limit: string 
 export interface Host {
   /** Executes the arguments of a `redis.call`. */
   call(args: readonly Buffer[]): PlainReply;
+  /** The seed of `math.random`, which differs for each run. */
+  nextSeed(): string;
   /**
    * Receives the outcome of a step. The reply of `compile` is the script's hash.
    * @param mayContinue - whether the result may be a step
@@ -23,144 +30,110 @@ export interface Host {
   finish(outcome: Outcome, mayContinue: boolean): ScriptStep | undefined;
 }
 
-/** A fresh engine uses less memory than this. */
-const freshBytesMax = 1024 * 1024;
+/** The step that has not finished. */
+interface Run {
+  readonly step: ScriptStep;
+  readonly host: Host;
+  readonly phase: "starting" | "compiling" | "running";
+}
 
-const driverBytes = Buffer.from(driver);
-
-const options: LoadOptions = {
-  // Later profiles add `os`.
-  profile: "redis-7.2",
-  // A script can catch the error of the instruction limit, and a pattern is one instruction. Time limits
-  // both.
-  limits: { maxFuel: 2 ** 32 - 1 },
-  redisProps: {
-    REDIS_VERSION: { value: redisVersion },
-    REDIS_VERSION_NUM: { value: redisVersion.split(".").reduce((sum, part) => 256 * sum + Number(part), 0) },
-    REPL_NONE: { value: 0 },
-    REPL_AOF: { value: 1 },
-    REPL_REPLICA: { value: 2 },
-    REPL_SLAVE: { value: 2 },
-    REPL_ALL: { value: 3 },
-    replicate_commands: { returns: true },
-    set_repl: { returns: null },
-  },
-};
-
-const outOfMemory = `the script needs more than ${scriptLimits.memoryBytesMax / 2 ** 20} MiB of memory, or too deep a stack`;
-const noResp3 = "scripts support neither redis.setresp(3) nor the replies double, map and set";
+/** Of the message of a script's error. */
+const errorBytesMax = 4096;
 
 /**
- * One Lua state. Its memory is restored after each script, so that no script sees what another has left, such
- * as the settings of `cjson` (R128).
+ * One Lua state. Its memory is restored before each other script, so that none sees what another has left,
+ * such as the settings of `cjson` (R128).
  */
 export class Lua {
-  readonly #engine: LuaEngine;
-  readonly #memory: Uint8Array;
-  readonly #fresh: Uint8Array;
-  /** The step that has not finished. */
-  #running: { readonly step: ScriptStep; readonly host: Host } | undefined;
-  #wantsResp3 = false;
-  #isBroken = false;
+  readonly #machine: Machine;
+  readonly #random: RandomNumbers;
+  #run: Run | undefined;
+  /** The address of the driver's function `errOf`. */
+  #errOf = 0;
 
-  static async start(load: LoadLua): Promise<Lua> {
-    return new Lua(await load(options));
-  }
-
-  private constructor(module: LuaWasmModule) {
-    const call = (args: Buffer[]): ReplyValue => toLua(this.#call(args));
-    const onSetResp = (version: number): void => {
-      this.#wantsResp3 ||= version === 3;
-    };
-    this.#engine = module.create({ redisCall: call, redisPcall: call, log: () => {}, onSetResp });
-    // The library has no public way to reset its state. Its version is pinned.
-    this.#memory = (this.#engine as unknown as { exports: { HEAPU8: Uint8Array } }).exports.HEAPU8;
-    invariant(this.#memory.length === scriptLimits.memoryBytesMax, "the engine's memory cannot grow");
-    const usedBytes = this.#memory.subarray(0, 2 * freshBytesMax).findLastIndex((byte) => byte !== 0) + 1;
-    invariant(usedBytes < freshBytesMax, "the copy covers the whole state");
-    this.#fresh = this.#memory.slice(0, usedBytes);
-  }
-
-  /** A run was interrupted. The stack pointer is not part of the memory, so this state must be replaced. */
-  get isBroken(): boolean {
-    return this.#isBroken;
+  /**
+   * @param code - the library's `redis_lua.wasm`
+   * @param stackBytes - the size of the C stack, if not the usual one
+   */
+  constructor(code: Uint8Array, stackBytes?: number) {
+    this.#machine = new Machine(code, redisProperties, driver, stackBytes);
+    const library = new Library(this.#machine);
+    // A later replacement wraps an earlier one, so these receive offsets that fit.
+    widenCodecs(library);
+    widenStruct(library);
+    widenIntegers(library);
+    this.#random = new RandomNumbers(library);
+    defineRedisTable(library, (args) => this.#run?.host.call(args) ?? null);
+    library.replace("pcall", (frame, original) => this.#protectedCall(frame, original));
+    library.replace("redis.log", (frame, log) => (this.#isDriver(frame) ? this.#serveDriver(frame) : log()));
   }
 
   /** Runs `step`, and the steps with which the host continues. Each one finishes once. */
-  run(step: ScriptStep, seed: number, host: Host): void {
-    invariant(!this.#isBroken, "a broken state runs no script");
-    this.#running = { step, host };
-    // The end of the time limit runs no `catch` and no `finally`.
-    this.#isBroken = true;
-    let limit = outOfMemory;
-    try {
-      limit = limitOf(this.#engine.evalWithArgs(driverBytes, [], [bytesOfText(step.source), `${seed}`]));
-      this.#memory.set(this.#fresh);
-      this.#isBroken = false;
-    } catch {
-      // The engine aborts when its memory is full.
-    }
-    this.#finish({ limit }, false);
+  run(step: ScriptStep, host: Host): void {
+    this.#run = { step, host, phase: "starting" };
+    const cause = this.#machine.run();
+    this.#finish({ limit: cause ?? "the script has stopped the engine" }, false);
   }
 
-  #call(args: readonly Buffer[]): PlainReply {
-    if (this.#running === undefined) return null;
-    const { step, host } = this.#running;
-    const [name, kind, text = Buffer.alloc(0)] = args;
-    if (name?.length !== reportCommand.length || latin1Of(name) !== reportCommand) return host.call(args);
-    if (String(kind) === "compiled" && step.kind === "script") return [step.keys, step.args];
-    const outcome = this.#wantsResp3 ? { limit: noResp3 } : outcomeOf(String(kind), text, step.sha);
-    const next = this.#finish(outcome, "reply" in outcome && String(kind) !== "syntax");
-    return next?.kind === "script" ? [next.keys, next.args] : null;
+  /** Redis's `pcall` returns the field `err` in place of an error that is a table. */
+  #protectedCall(frame: Frame, original: () => number): number {
+    const count = original();
+    if (frame.heap.isTrue(frame.slot(1)) || frame.type(2) !== "table") return count;
+    frame.pushResult(this.#errOf, 2);
+    if (frame.type(3) === "string" || frame.type(3) === "number") frame.popInto(2);
+    return frame.size;
+  }
+
+  #isDriver(frame: Frame): boolean {
+    if (this.#run?.phase === "starting") return true;
+    return frame.type(1) === "function" && frame.heap.word(frame.slot(1)) === this.#errOf;
+  }
+
+  #serveDriver(frame: Frame): number {
+    const run = this.#run;
+    if (run === undefined) return 0;
+    const { step, phase } = run;
+    if (phase === "starting") {
+      this.#errOf = frame.heap.word(frame.slot(1));
+      this.#run = { ...run, phase: "compiling" };
+      frame.hideCaller();
+      frame.push(step.source);
+      return 1;
+    }
+    this.#machine.checkStack();
+    const hasSucceeded = frame.heap.isTrue(frame.slot(2));
+    let next: ScriptStep | undefined = step;
+    if (phase === "running") next = this.#finish({ reply: resultOf(frame, hasSucceeded, step.sha) }, true);
+    else if (!hasSucceeded)
+      next = this.#finish({ reply: errorOf(compileErrorPrefix + frame.text(3)) }, false);
+    else if (step.kind === "compile") next = this.#finish({ reply: step.sha }, true);
+    if (next?.kind !== "script") return 0;
+    const { keys, args } = next;
+    this.#run = { step: next, host: run.host, phase: "running" };
+    this.#random.reset(run.host.nextSeed());
+    frame.setGlobal("KEYS", () => pushReply(frame, keys));
+    frame.setGlobal("ARGV", () => pushReply(frame, args));
+    frame.push(true);
+    return 1;
   }
 
   #finish(outcome: Outcome, mayContinue: boolean): ScriptStep | undefined {
-    const host = this.#running?.host;
-    this.#running = undefined;
-    this.#wantsResp3 = false;
-    const step = host?.finish(outcome, mayContinue);
-    if (host !== undefined && step !== undefined) this.#running = { step, host };
-    return step;
+    const host = this.#run?.host;
+    this.#run = undefined;
+    return host?.finish(outcome, mayContinue);
   }
 }
 
-/** Interprets a report of the driver. */
-function outcomeOf(kind: string, text: Buffer, sha: string): Outcome {
-  if (kind === "compiled") return { reply: sha };
-  if (kind === "syntax") return { reply: { error: `${compileErrorPrefix}${text}` } };
-  if (kind === "error" && String(text) === "not enough memory") return { limit: outOfMemory };
-  if (kind === "error") return { reply: { error: errorOf(String(text.subarray(0, 4096)), sha) } };
-  if (text.length > scriptLimits.replyBytesMax)
-    return { limit: `the script's reply exceeds ${scriptLimits.replyBytesMax} bytes` };
-  const reply = decodeReply(latin1Of(text));
-  return reply === undefined ? { limit: "the script has called a reserved command" } : { reply };
-}
-
-/** Explains why the driver has ended before it reported a run. */
-function limitOf(result: ReplyValue): string {
-  const text = result !== null && typeof result === "object" && "err" in result ? String(result.err) : "";
-  if (text.includes("__limit__:resp3")) return noResp3;
-  return text.includes("__limit__:depth")
-    ? `the script's reply has more than ${scriptLimits.replyDepthMax} levels`
-    : outOfMemory;
-}
-
-/** Words the error that has ended a script as Redis does. */
-function errorOf(message: string, sha: string): string {
-  const text = message
-    .replace(/__RLUA_E__:global-read:(.*)/, "Script attempted to access nonexistent global variable '$1'")
-    .replace(
-      "__RLUA_E__:command-arg-type",
-      "ERR Lua redis lib command arguments must be strings or integers",
-    );
-  const line = /^user_script:(\d+):/.exec(text)?.[1];
+/** Converts the results of the driver's `xpcall`, and words an error as Redis does. */
+function resultOf(frame: Frame, hasSucceeded: boolean, sha: string): PlainReply {
+  const { heap } = frame;
+  if (hasSucceeded) return frame.size < 3 ? null : new ReplyReader(heap).read(frame.slot(3));
+  if (frame.type(3) !== "table") throw new Abort("the script's error has no text");
+  const fields = heap.fields(frame.slot(3));
+  const [message = "", position = ""] = [fields.get(1), fields.get(2)].map((slot) =>
+    slot === undefined ? "" : heap.text(slot),
+  );
+  const line = /^user_script:(\d+):/.exec(position)?.[1];
   const where = line === undefined ? "" : `, on @user_script:${line}.`;
-  return `${/^[A-Z]+ /.test(text) ? "" : "ERR "}${text} script: ${sha}${where}`;
-}
-
-function toLua(reply: PlainReply): ReplyValue {
-  if (typeof reply === "string") return bytesOfText(reply);
-  if (reply === null || typeof reply !== "object") return reply;
-  if ("status" in reply) return { ok: bytesOfText(reply.status) };
-  return "error" in reply ? { err: Buffer.from(reply.error) } : reply.map(toLua);
+  return errorOf(`${beforeNul(message.slice(0, errorBytesMax))} script: ${sha}${where}`);
 }

@@ -223,7 +223,7 @@ export class ScriptQueue {
     let inputs = earlier;
     const batchOf = (): Batch => {
       this.#dropEnded();
-      inputs ??= { wallMicros: timeAfter(view, clock), seed: random.below(2 ** 30), lastJob: this.#added };
+      inputs ??= { wallMicros: timeAfter(view, clock), seed: random.hex(16), lastJob: this.#added };
       const { wallMicros, seed, lastJob } = inputs;
       const jobs = this.#nextJobs(jobsMax, view.isSnapshot ? Math.min(lastJob, this.#lastCovered) : lastJob);
       return {

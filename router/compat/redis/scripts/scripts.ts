@@ -7,15 +7,9 @@ import { replyOf } from "../errors.ts";
 import { integerIn } from "../numbers.ts";
 import { nullArray, ok, type Reply, ReplyError } from "../reply.ts";
 import type { Transaction } from "../transaction.ts";
-import {
-  bytesOfText,
-  compileErrorPrefix,
-  type PlainReply,
-  type Script,
-  type Step,
-  scriptLimits,
-} from "./batch.ts";
+import { compileErrorPrefix, type PlainReply, type Script, type Step, scriptLimits } from "./batch.ts";
 import { ScriptCache } from "./cache.ts";
+import { replyOfPlain } from "./plain-reply.ts";
 import { type Job, type JobOutcome, type QueueOptions, ScriptQueue } from "./queue.ts";
 
 export const scriptCommands: Readonly<Record<string, CommandSpec>> = {
@@ -213,12 +207,4 @@ function bytesOf(step: Step): number {
         ? [step.source, ...step.keys, ...step.args]
         : [step.source];
   return words.reduce((sum, { length }) => sum + length, 0);
-}
-
-function replyOfPlain(reply: PlainReply): Reply {
-  if (typeof reply === "string") return bytesOfText(reply);
-  if (reply === null || typeof reply !== "object") return reply;
-  // A line break would end the status, and start a forged reply.
-  if ("status" in reply) return reply.status.replace(/[\r\n]/g, " ");
-  return "error" in reply ? new ReplyError(reply.error) : reply.map(replyOfPlain);
 }

@@ -1,15 +1,14 @@
-/** The entry file of the thread that runs scripts. The build bundles it with the engine's library. @module */
+/** The entry file of the thread that runs scripts. @module */
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createContext, Script } from "node:vm";
 import { parentPort, workerData } from "node:worker_threads";
-import { load } from "lua-redis-wasm";
 import { type Batch, scriptLimits } from "./batch.ts";
 import { evaluateBatch } from "./evaluator.ts";
 import { Lua } from "./lua.ts";
 
 const folder: string = workerData;
-const files = { modulePath: join(folder, "redis_lua.mjs"), wasmPath: join(folder, "redis_lua.wasm") };
-const startLua = (): Promise<Lua> => Lua.start((options) => load({ ...options, ...files }));
+const lua = new Lua(readFileSync(join(folder, "redis_lua.wasm")));
 
 const context = createContext();
 const callRun = new Script("run()");
@@ -26,10 +25,4 @@ function limitTime(run: () => void): boolean {
   }
 }
 
-let started = startLua();
-parentPort?.on("message", async (batch: Batch) => {
-  const lua = await started;
-  const evaluation = evaluateBatch(lua, batch, limitTime);
-  if (lua.isBroken) started = startLua();
-  parentPort?.postMessage(evaluation);
-});
+parentPort?.on("message", (batch: Batch) => parentPort?.postMessage(evaluateBatch(lua, batch, limitTime)));

@@ -68,10 +68,7 @@ export class ScriptThread implements ScriptRunner {
       execArgv: [],
       env: {},
       resourceLimits,
-      // The engine prints a line when its memory is full, which is no log record.
-      stderr: true,
     });
-    worker.stderr.resume();
     worker.on("message", (evaluation: Evaluation) => {
       // The last message of a failed thread can follow its error, which has already ended that request.
       if (worker === this.#worker) this.#finish(evaluation);
