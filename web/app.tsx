@@ -7,6 +7,7 @@ import { SignIn } from "./pages/access.tsx";
 import { Shell } from "./shell.tsx";
 import { ThemeContext, useStored, useTheme } from "./state/browser.ts";
 import { DashboardContext } from "./state/dashboard.ts";
+import { hasUnsaved, maySignOut } from "./state/unsaved.ts";
 import { useCluster } from "./state/use-cluster.ts";
 import { type Polled, usePoll } from "./state/use-poll.ts";
 import { useUndo } from "./state/use-undo.ts";
@@ -33,7 +34,8 @@ export function App() {
     setToken(next);
     setAttempt(attempt + 1);
   };
-  if (KvorumError.is(access.error, "unauthenticated"))
+  // The form would replace what is unsaved, so the shell offers it instead.
+  if (KvorumError.is(access.error, "unauthenticated") && !hasUnsaved())
     return <SignIn isRejected={token !== undefined} onToken={signIn} />;
   if (access.data === undefined) return <Loaded from={access}>{() => null}</Loaded>;
   return (
@@ -42,7 +44,7 @@ export function App() {
         api={api}
         access={access.data}
         check={access}
-        signOut={() => signIn(undefined)}
+        signOut={() => maySignOut() && signIn(undefined)}
         toggleTheme={toggleTheme}
       />
     </ThemeContext.Provider>
@@ -67,9 +69,14 @@ function SignedIn({ api, access, check, signOut, toggleTheme }: SignedInProps) {
     if (isRejected) check.refresh();
   }, [isRejected]);
   const { error } = may.seesCluster ? cluster : check;
+  const isRevoked = KvorumError.is(check.error, "unauthenticated");
   return (
     <DashboardContext.Provider value={{ api, access, may, cluster, undo, signOut }}>
-      <Shell connectionError={isRejected ? undefined : error} toggleTheme={toggleTheme} />
+      <Shell
+        connectionError={isRejected || isRevoked ? undefined : error}
+        isRevoked={isRevoked}
+        toggleTheme={toggleTheme}
+      />
     </DashboardContext.Provider>
   );
 }

@@ -24,6 +24,7 @@ import { TokensPage } from "./pages/tokens/tokens.tsx";
 import { TopPage } from "./pages/top.tsx";
 import { ThemeContext, useRoute } from "./state/browser.ts";
 import { useDashboard } from "./state/dashboard.ts";
+import { useKeptFocus } from "./state/focus.ts";
 import { Badge, Notice } from "./ui/basics.tsx";
 
 interface Page {
@@ -53,15 +54,19 @@ const pages: readonly Page[] = [
 
 export function Shell({
   connectionError,
+  isRevoked,
   toggleTheme,
 }: {
   readonly connectionError: unknown;
+  /** Whether the server no longer accepts the token. */
+  readonly isRevoked: boolean;
   readonly toggleTheme: () => void;
 }) {
-  const { access, may, cluster } = useDashboard();
+  const { access, may, cluster, signOut } = useDashboard();
   const route = useRoute();
   const theme = useContext(ThemeContext);
   const main = useRef<HTMLElement>(null);
+  useKeptFocus(main);
   const offered = pages.filter(({ needs = "seesCluster" }) => needs === "nothing" || may[needs]);
   const page = offered.find(({ name }) => name === route.page) ?? offered[0] ?? accessPage;
   const isOffline = connectionError !== undefined;
@@ -110,6 +115,19 @@ export function Shell({
         </div>
       </header>
       <main ref={main} tabIndex={-1} class={isOffline ? "offline" : undefined}>
+        {isRevoked && (
+          <Notice
+            tone="critical"
+            action={
+              <button type="button" onClick={signOut}>
+                Sign in again
+              </button>
+            }
+          >
+            <strong>Your token is no longer valid.</strong> Copy what you need from this page before you sign
+            in again.
+          </Notice>
+        )}
         {isOffline && <Offline error={connectionError} />}
         {!isOffline && cluster.data?.views !== undefined && page.name !== "" && (
           <Notice tone={cluster.data.verdict.tone} action={<a href={hrefOf("")}>See what the nodes know</a>}>

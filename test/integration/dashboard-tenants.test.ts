@@ -6,6 +6,7 @@ import type { Locator, Page } from "playwright-core";
 import { afterEach, beforeAll, describe, expect, it } from "vitest";
 import { Kvorum } from "#client";
 import { freePorts } from "#transport/testing/ports";
+import { losingResponses, Questions } from "../support/browser.ts";
 import { launchChromium } from "../support/launcher/chromium.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
@@ -13,13 +14,15 @@ import { until } from "../support/wait.ts";
 
 const scope = fileScope();
 
-describe("the pages Tokens, Top and Audit", () => {
+describe("a cluster of one node and one shard", () => {
   const markup = "<img src=x onerror=alert(1)>";
   let origin: string;
   /** Of a stateless router's Redis listener. Its Consul API has the next port. */
   let redisPort: number;
   let kv: Kvorum;
   let page: Page;
+  let questions: Questions;
+  let cluster: Cluster;
   let secret = "";
   const offences: string[] = [];
 
@@ -27,13 +30,14 @@ describe("the pages Tokens, Top and Audit", () => {
     const folder = scope.folder();
     const tokens = join(folder, "tokens");
     writeFileSync(tokens, "root-secret ops:admin\nmetrics-secret metrics\n");
-    const commonFlags = ["--token-file", tokens, "--bootstrap", "--shards", "2", "--replicas", "1"];
-    const cluster = await Cluster.start({ folder, nodes: 1, commonFlags, defer: (end) => scope.defer(end) });
+    const commonFlags = ["--token-file", tokens, "--bootstrap", "--shards", "1", "--replicas", "1"];
+    cluster = await Cluster.start({ folder, nodes: 1, commonFlags, defer: (end) => scope.defer(end) });
     const browser = await launchChromium();
     scope.defer(() => browser.close());
     redisPort = await freePorts(2);
     const listeners = ["--redis", `127.0.0.1:${redisPort}`, "--consul-http", `127.0.0.1:${redisPort + 1}`];
-    const router = cluster.router(1, ["--token-file", tokens, ...listeners]);
+    // The port of the first router is that of a second node.
+    const router = cluster.router(2, ["--token-file", tokens, ...listeners]);
     router.start();
     await Promise.all([cluster.member("n1").untilReady(), router.untilReady()]);
     origin = `http://127.0.0.1:${cluster.member("n1").client.port}`;
@@ -42,7 +46,7 @@ describe("the pages Tokens, Top and Audit", () => {
     page = await browser.newPage();
     page.setDefaultTimeout(60_000);
     page.on("pageerror", (error) => offences.push(error.message));
-    page.on("dialog", (dialog) => offences.push(dialog.message()));
+    questions = new Questions(page, offences);
     await page.goto(origin);
     await signIn("root-secret");
   });
@@ -76,6 +80,38 @@ describe("the pages Tokens, Top and Audit", () => {
     return shown;
   }
 
+  it("says on every page that the cluster is a standby, until it is promoted", async () => {
+    await kv.admin.enterStandby({});
+    const notice = page.getByText("This cluster is a standby.");
+    await notice.waitFor();
+    await page.goto(`${origin}/#/data?view=history&since=10m`);
+    await page.getByText("A standby accepts no undo.").waitFor();
+    expect([await notice.count(), await button("Preview undo").isDisabled()]).toEqual([1, true]);
+    await kv.admin.promote({ force: true });
+    await notice.waitFor({ state: "detached" });
+    expect(await button("Preview undo").isDisabled()).toBe(false);
+  });
+
+  it("lists an archive, and warns after its archiver has stopped", async () => {
+    const { cluster_id: clusterId } = await kv.admin.getCluster();
+    const nowMicros = Date.now() * 1_000;
+    const report = {
+      ...{ archive: "5b".repeat(16), cluster: `${clusterId}`, location: markup },
+      ...{ restorable: { from: nowMicros - 60_000_000, to: nowMicros }, check_age_ms: 0, lag_ms: 0 },
+      ...{ gaps: [], gap_count: 0, gap_ms: 0 },
+    };
+    const { id } = await kv.admin.reportArchive(report);
+    await open("Overview");
+    await rows("Archives").getByText("OK", { exact: true }).waitFor();
+    const warning = page.getByRole("alert").filter({ hasText: `Archive ${markup}` });
+    expect(await warning.count()).toBe(0);
+    await kv.admin.reportArchive({ ...report, stopped: true });
+    expect(await warning.innerText()).toMatch(/its archiver stopped at .* kvorum archives forget/);
+    await rows("Archives").getByText("Stopped").waitFor();
+    await kv.admin.forgetArchive(id);
+    await warning.waitFor({ state: "detached" });
+  });
+
   it("creates a token with two grants, and shows its secret once", async () => {
     await open("Tokens");
     await page.getByRole("link", { name: "New token" }).click();
@@ -88,7 +124,10 @@ describe("the pages Tokens, Top and Audit", () => {
     await button("Create").click();
     await page.getByText("must be a whole number").waitFor();
     await page.getByLabel("Requests per second").fill("");
+    expect(await questions.asked("decline", () => open("Top"))).toBe("Discard the new token?");
     await button("Create").click();
+    await button("I have copied it").waitFor();
+    expect(await questions.asked("decline", () => open("Top"))).toContain("Have you copied it?");
     secret = await takeSecret();
     expect((await kv.admin.getToken("app")).grants).toEqual([
       { role: "write", keyspace: "default", prefix: "app/" },
@@ -149,6 +188,36 @@ describe("the pages Tokens, Top and Audit", () => {
     expect(await statusWith(next)).toBe(401);
   });
 
+  it("asks for another token after a revocation, and first lets the user copy a draft", async () => {
+    const grants = [{ role: "write", keyspace: "default", prefix: "app/" }] as const;
+    const { secret: restricted = "" } = await kv.admin.createToken({ name: "brief", grants });
+    await switchTo(restricted);
+    await open("Data");
+    await page.getByRole("link", { name: "New key" }).click();
+    await page.getByLabel("New value").fill("mine");
+    await kv.admin.revokeToken("brief");
+    await page.getByText("Your token is no longer valid.").waitFor();
+    expect(await page.getByLabel("New value").inputValue()).toBe("mine");
+    await questions.asked("accept", () => button("Sign in again").click());
+
+    const { secret: reader = "" } = await kv.admin.createToken({ name: "brief", grants: [{ role: "read" }] });
+    await signIn(reader);
+    await kv.admin.revokeToken("brief");
+    await page.getByText("It may be revoked or expired.").waitFor();
+    expect(await pages().count()).toBe(0);
+    await signIn("root-secret");
+  });
+
+  it("recognises the creation of a token whose response was lost (R22)", async () => {
+    await page.goto(`${origin}/#/tokens?new=true`);
+    await page.getByLabel("Name").fill("lost");
+    await losingResponses(page, () => button("Create").click());
+    await button("Create").click();
+    await page.getByText("Created lost.").waitFor();
+    await page.getByText("Its secret was lost with a response").waitFor();
+    await kv.admin.revokeToken("lost");
+  });
+
   it("Audit filters the records, and pages through them", async () => {
     for (let i = 1; i <= 25; i++) await kv.admin.changeSettings({ max_concurrent_moves: 1 + (i % 2) });
     await open("Audit");
@@ -178,5 +247,37 @@ describe("the pages Tokens, Top and Audit", () => {
     const [target, action] = (await cells.allTextContents()).slice(3);
     expect(target?.match(/action=\S+/g)).toEqual(["action=cleanup"]);
     expect(action).toMatch(/^undo-\w+$/);
+  });
+
+  it("points to its own preview with splits, and runs that plan once as it was shown", async () => {
+    await kv.putMany(Array.from({ length: 400 }, (_, i) => [`spread/${i}`, "x".repeat(100)]));
+    await kv.admin.changeSettings({ rebalance_enabled: false });
+    await cluster.add();
+    await until("splits would fill n2", async () => {
+      const plan = await kv.admin.rebalance({ dry_run: true, split: true });
+      return plan.steps.some(({ to }) => to === "n2");
+    });
+    await open("Plans");
+    // The page starts with the present state, and so has no reason to replace its preview.
+    await page.reload();
+    const card = page.getByRole("region", { name: "Rebalance", exact: true });
+    await card.getByText("“Preview with splits”").first().waitFor();
+    expect(await card.innerText()).not.toContain("kvorum rebalance");
+    await button("Preview with splits").click();
+    await card.getByText("Shards to split").waitFor();
+    const steps = (): Promise<string[]> => rows("Steps").locator("td:nth-child(3)").allTextContents();
+    const previewed = await steps();
+    const linked = await rows("Steps").getByRole("link").allTextContents();
+    const existing = (await kv.admin.listShards()).map(({ id }) => `${id}`);
+    expect(existing).toEqual(expect.arrayContaining(linked));
+    const apply = async (): Promise<void> => {
+      await button("Apply…").click();
+      await button("Apply plan").click();
+    };
+    await losingResponses(page, apply);
+    await apply();
+    await card.locator("header").getByText("done", { exact: true }).waitFor();
+    expect(await steps()).toEqual(previewed);
+    await card.getByText(`${previewed.length} / ${previewed.length}`, { exact: true }).waitFor();
   });
 });

@@ -4,7 +4,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterEach, beforeAll, expect, it } from "vitest";
-import { Kvorum } from "#client";
+import { Kvorum, text } from "#client";
+import { losingResponses, Questions, untilFocused } from "../support/browser.ts";
 import { launchChromium } from "../support/launcher/chromium.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
@@ -18,6 +19,7 @@ let browser: Browser;
 let origin: string;
 let kv: Kvorum;
 let page: Page;
+let questions: Questions;
 /** Policy violations, script errors, dialogs and requests to other origins. */
 const offences: string[] = [];
 /** The requests of the page other than GET. */
@@ -39,13 +41,13 @@ beforeAll(async () => {
   kv = new Kvorum({ url: origin, token: "root-secret" });
   await until("all shards are healthy", async () => (await kv.admin.getCluster()).shards.healthy === shards);
 
-  page = await browser.newPage();
+  page = await browser.newPage({ timezoneId: "Asia/Kolkata" });
   page.setDefaultTimeout(60_000);
   page.on("console", (message) => {
     if (/Content Security Policy|Trusted/i.test(message.text())) offences.push(message.text());
   });
   page.on("pageerror", (error) => offences.push(error.message));
-  page.on("dialog", (dialog) => offences.push(`dialog: ${dialog.message()}`));
+  questions = new Questions(page, offences);
   page.on("request", (request) => {
     if (!request.url().startsWith(`${origin}/`)) offences.push(request.url());
     if (request.method() !== "GET") changes.push(`${request.method()} ${request.url()}`);
@@ -173,6 +175,9 @@ it("edits a key by compare-and-swap, and never overwrites a change unseen", asyn
 
 it("shows a key's versions, and undoes exactly the previewed changes (R78)", async () => {
   await see("kvorum keyspaces set default --history 24h", region("Versions"));
+  await button("Delete…").click();
+  await see("keeps no key history, so that is permanent", page.getByRole("dialog"));
+  await button("Go back").click();
   await kv.admin.changeKeyspace("default", { history_ms: 3_600_000 });
   await kv.put("app/config", { limit: 3, note: markup });
   await button("Reload").click();
@@ -256,7 +261,128 @@ it("Follow, New key and the queues use the prefix in the field", async () => {
   await see("No queue is in this keyspace with this prefix.");
 });
 
+it("accepts the times that it shows", async () => {
+  await kv.put("time/a", "only");
+  await visit("data?prefix=time/&view=history");
+  const shown = await region("Recent changes").locator("time").innerText();
+  expect(shown).toMatch(/\d\d:\d\d:\d\d\.\d{3} UTC\+5:30$/);
+  await page.getByLabel("Since").fill(shown);
+  await page.getByLabel("Until").fill(shown);
+  await see("edited filters not applied", region("Recent changes"));
+  await button("Preview undo").click();
+  await see("time/a", region("Samples"));
+});
+
+const draftField = (): Locator => page.getByLabel("New value");
+
+it("asks before a draft is lost", async () => {
+  await kv.putMany(["draft/a", "draft/b"].map((key) => [key, 0]));
+  await visit("data?keyspace=default&prefix=draft/");
+  await region("Keys").getByText("draft/a").click();
+  await button("Edit").click();
+  await draftField().fill('"mine"');
+  const selectOther = (): Promise<void> => region("Keys").getByText("draft/b").click();
+  const ways = [
+    selectOther,
+    () => open("Queues"),
+    () => button("History").click(),
+    () => prefixField().fill("t/"),
+    () => page.evaluate("location.reload()"),
+  ];
+  await page.getByLabel("Group by").selectOption(":");
+  await page.getByLabel("Group by").selectOption("/");
+  const url = page.url();
+  for (const leave of ways) {
+    await questions.asked("decline", leave);
+    await until("the route is back", async () => page.url() === url);
+    expect([await draftField().inputValue(), await prefixField().inputValue()]).toEqual(['"mine"', "draft/"]);
+  }
+  expect(await questions.asked("accept", selectOther)).toBe("Discard your unsaved value?");
+  await see("draft/b", region("Value"));
+  await button("Edit").click();
+  await draftField().fill('"mine"');
+  await questions.asked("decline", () => page.evaluate("history.back()"));
+  await button("Save").click();
+  await page.getByLabel("Stored value").waitFor();
+  expect(await storedValues("draft/a", "draft/b")).toEqual([0, "mine"]);
+});
+
+it("the content type decides whether a value must be JSON", async () => {
+  await visit("data?prefix=draft/&new=true");
+  await page.getByLabel("Key", { exact: true }).fill("draft/ini");
+  await draftField().fill("[1]");
+  await button("Save").click();
+  await button("Edit").click();
+  await draftField().fill("[main]");
+  expect(await page.getByText("not valid JSON").count()).toBe(0);
+  await button("Save").click();
+  await page.getByLabel("Stored value").waitFor();
+  expect(await kv.at("", text).get("draft/ini")).toMatchObject({ value: "[main]" });
+  await region("Keys").getByText("draft/a").click();
+  await see("draft/a", region("Value"));
+  await button("Edit").click();
+  await draftField().fill("[main]");
+  await see("not valid JSON");
+  expect(await button("Save").isDisabled()).toBe(true);
+  await button("Discard").click();
+});
+
+it("recognises a save or a delete whose response was lost (R22)", async () => {
+  const save = (): Promise<void> => button("Save").click();
+  await button("Edit").click();
+  await draftField().fill("1");
+  await losingResponses(page, save);
+  const saved = await kv.get("draft/a");
+  await save();
+  await until("the value is shown", async () => (await page.getByLabel("Stored value").inputValue()) === "1");
+  expect(await kv.get("draft/a")).toEqual(saved);
+
+  await button("Edit").click();
+  await draftField().fill("2");
+  await losingResponses(page, save);
+  await draftField().fill("3");
+  await save();
+  await until("the value is shown", async () => (await page.getByLabel("Stored value").inputValue()) === "3");
+
+  await losingResponses(page, () => confirm("Delete…", "Delete key"));
+  await button("Delete…").click();
+  await see("You can undo this from History", page.getByRole("dialog"));
+  await button("Delete key").click();
+  await see("This key does not exist.", region("Value"));
+  expect(await page.getByRole("alert").count()).toBe(0);
+});
+
+it("the focus follows the task", async () => {
+  await kv.putMany(Array.from({ length: 60 }, (_, i) => [`focus/keys/${100 + i}`, i]));
+  const press = (key: string): Promise<void> => page.keyboard.press(key);
+  await prefixField().fill("focus/");
+  await button("Browse").press("Enter");
+  const level = region("Keys").getByRole("link", { name: "focus/keys/" });
+  await level.waitFor();
+  await untilFocused(button("Browse"));
+  await level.press("Enter");
+  await untilFocused(region("Keys"));
+  const first = region("Keys").getByRole("link", { name: "focus/keys/100" });
+  await first.press("Enter");
+  await button("Edit").waitFor();
+  await untilFocused(region("Value"));
+  // The value, three formats, Download and Delete come before Edit.
+  for (let i = 0; i < 7; i++) await press("Tab");
+  await press("Enter");
+  await untilFocused(draftField());
+  await draftField().fill("7");
+  for (const key of ["Tab", "Tab", "Enter"]) await press(key);
+  await untilFocused(button("Edit"));
+  expect(await storedValues("focus/keys/100")).toEqual([7]);
+  await press("Escape");
+  await untilFocused(first);
+  await button("Next").press("Enter");
+  await see("Page 2");
+  await untilFocused(region("Keys"));
+});
+
 it("lists a lease with its keys, and revokes it only after a confirmation", async () => {
+  changes.length = 0;
   await using lease = await kv.lease({ ttl: "5m" });
   await kv.put("app/held", "x", { lease });
   await open("Leases");
@@ -339,6 +465,7 @@ it("changes a setting after a confirmation, and shows why the server rejects a b
   await confirm("Save…", "Change setting");
   await see("down_after_ms: must not be below suspect_after_ms");
   await page.getByLabel("New value").fill("6m");
+  await questions.asked("decline", () => button("Change split_qps").click());
   await confirm("Save…", "Change setting");
   await page.getByRole("row", { name: "down_after_ms 6m 5m A node that has not reported" }).waitFor();
   expect((await kv.admin.getCluster()).config["down_after_ms"]).toBe(360_000);
@@ -395,8 +522,19 @@ it("a token for a prefix gets only its keys", async () => {
   await region("Jobs by queue").getByRole("row", { name: "own 1 0 0 0" }).waitFor();
 });
 
-it("after a node is added, rejects an outdated plan and runs exactly the previewed one", async () => {
+it("previews again after a node has returned to service", async () => {
   await switchTo("root-secret");
+  await until("n3 is drained", () => kv.admin.drainNode("n3"));
+  await open("Plans");
+  await see("n3", region("Out of service"));
+  await see(/n3.*draining/, region("Rebalance"));
+  await confirm("Return…", "Return to service");
+  await region("Out of service").waitFor({ state: "detached" });
+  await see("preview of", region("Rebalance"));
+  expect(await region("Rebalance").innerText()).not.toContain("draining");
+});
+
+it("after a node is added, rejects an outdated plan and runs exactly the previewed one", async () => {
   await open("Plans");
   await confirm("Pause…", "Pause balancing");
   await see("paused");
@@ -404,6 +542,7 @@ it("after a node is added, rejects an outdated plan and runs exactly the preview
   await until("the plan fills n4", async () =>
     (await kv.admin.rebalance({ dry_run: true })).steps.some(({ to }) => to === "n4"),
   );
+  await see("n4", page.getByRole("region", { name: "distribution" }));
   await button("Preview again").click();
   await see("→ n4", region("Steps"));
 
@@ -466,6 +605,7 @@ it("the verdict follows the loss of a node, of the quorum, and of the connection
   const [first = "", second = ""] = members.filter((name) => name !== "n1");
   await cluster.member(first).kill();
   await see(`Degraded. ${first} is not responding`, region("Verdict"));
+  await see("All keys are still available", region("Verdict"));
   await see(`Restart ${first}`, region("Verdict"));
   await see(/^Since \d\d:\d\d:\d\d UTC[-+\d:]* \(/, region("Verdict"));
   await region("Nodes").getByRole("link", { name: first }).click();

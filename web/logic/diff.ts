@@ -32,7 +32,7 @@ export function diffOf(before: Content | null, after: Content | null): Diff {
   if (offset === undefined || present.length === 0) return { kind: "equal" };
   if (present.some(({ value }) => value.length > shownBytesMax)) return { kind: "large", offset };
   if (!present.every(({ value }) => isText(value))) return { kind: "binary", offset };
-  const isJson = present.every(({ value, contentType }) => formatsOf(value, contentType)[0] === "json");
+  const isJson = present.every(({ value, contentType }) => formatsOf(value, contentType).includes("json"));
   // Indenting would hide a change of white space alone.
   const isReformatted =
     isJson && new Set(present.map(({ value }) => viewOf(value, "json"))).size < present.length;

@@ -1,6 +1,16 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { KvorumError } from "#client";
-import { bytes, duration, errorText, names, percent, preciseTime, rate, time } from "./format.ts";
+import {
+  bytes,
+  duration,
+  errorText,
+  names,
+  parseShownTime,
+  percent,
+  preciseTime,
+  rate,
+  time,
+} from "./format.ts";
 import { hrefOf, parseRoute } from "./route.ts";
 
 it("formats numbers with few digits, and an unknown one as a dash", () => {
@@ -58,4 +68,20 @@ it("names the zone that each time had", () => {
   expect(preciseTime(summer + 7, summer)).toBe("09:30:00.007 UTC-2:30");
   inZone("Europe/Berlin");
   expect(time(winter, winter)).toBe("13:00:00 UTC+1");
+});
+
+it.each(["UTC", "America/St_Johns", "Pacific/Kiritimati"])("reads the times that it shows in %s", (zone) => {
+  inZone(zone);
+  const nowMs = Date.UTC(2030, 9, 5, 23, 30);
+  for (const days of [0, 0.01, 0.9, 20, 200, 400]) {
+    const ms = nowMs - days * 86_400_000;
+    const first = ms * 1_000;
+    expect(parseShownTime(time(ms + 7, nowMs), nowMs)).toEqual({ first, last: first + 999_999 });
+    expect(parseShownTime(preciseTime(ms + 7, nowMs), nowMs)).toEqual({
+      first: first + 7_000,
+      last: first + 7_999,
+    });
+  }
+  for (const text of ["30 Feb 09:00:00 UTC", "3 Foo 09:00:00 UTC", "24:00:00 UTC", "09:00:00", "10m"])
+    expect(parseShownTime(text, nowMs)).toBeUndefined();
 });

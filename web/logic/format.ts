@@ -82,6 +82,31 @@ function zoneOf(date: Date): string {
   return `UTC${offset < 0 ? "-" : "+"}${hours}${minutes === 0 ? "" : `:${String(minutes).padStart(2, "0")}`}`;
 }
 
+const shownTime =
+  /^(?:(\d\d?) ([a-z]{3})[a-z]? (?:(\d{4}) )?)?(\d\d:\d\d:\d\d)(\.\d{3})? UTC(?:([+-])(\d\d?)(?::([0-5]\d))?)?$/i;
+const months = "jan feb mar apr may jun jul aug sep oct nov dec".split(" ");
+
+/**
+ * Reads the text of `time` or `preciseTime`, which stands for a whole second or millisecond.
+ * @returns its first and last commit time, or undefined for any other text
+ */
+export function parseShownTime(text: string, nowMs: number): { first: number; last: number } | undefined {
+  const [, day, month, year, clock, fraction, sign, hours = 0, minutes = 0] = shownTime.exec(text) ?? [];
+  if (clock === undefined) return undefined;
+  const offsetMs = (sign === "-" ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes));
+  const today = new Date(nowMs + offsetMs).toISOString();
+  const padded = (part: number): string => String(part).padStart(2, "0");
+  const monthAndDay =
+    month === undefined
+      ? today.slice(5, 10)
+      : `${padded(months.indexOf(month.toLowerCase()) + 1)}-${padded(Number(day))}`;
+  const local = `${year ?? today.slice(0, 4)}-${monthAndDay}T${clock}${fraction ?? ".000"}Z`;
+  // `Date` accepts February 30 and 24:00.
+  if (new Date(local).toJSON() !== local) return undefined;
+  const first = 1_000 * (Date.parse(local) - offsetMs);
+  return first < 0 ? undefined : { first, last: first + (fraction === undefined ? 999_999 : 999) };
+}
+
 /** When a key was last written. Revisions follow the leader's wall clock, in µs. */
 export function modifiedText(revision: number): string {
   return revision < 1e15 ? unknown : time(revision / 1_000);
@@ -117,10 +142,15 @@ export function capital(text: string): string {
 }
 
 /** The server's explanation, without the request line and the attempts that the client adds. */
-export function errorText(error: unknown): string {
+export function detailOf(error: unknown): string {
   if (!KvorumError.is(error)) return error instanceof Error ? error.message : String(error);
-  const detail = error.message.replace(/^[A-Z]+ \/\S*: /, "").replace(/ \(https?:\/\/.*\)$/, "");
-  return error.outcome === "unknown" ? `${detail}. The change may have been applied` : detail;
+  return error.message.replace(/^[A-Z]+ \/\S*: /, "").replace(/ \(https?:\/\/.*\)$/, "");
+}
+
+/** Like `detailOf`, for a request that may change something, which a preview does not. */
+export function errorText(error: unknown): string {
+  const isInDoubt = KvorumError.is(error) && error.outcome === "unknown";
+  return detailOf(error) + (isInDoubt ? ". The change may have been applied" : "");
 }
 
 function short(value: number): string {

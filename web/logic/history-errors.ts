@@ -18,7 +18,7 @@ export function explain(error: unknown, keyspace: string): Explanation {
       `That time is outside the window of key history, which starts at ${exactTime(problem.earliest)}. Choose a later time, or restore older data from a backup.`,
     );
   // The server has found the keyspace, and no valid name needs quotes.
-  if (code === "compacted")
+  if (keepsNoHistory(error))
     return {
       ...final(
         `Keyspace ${keyspace} keeps no key history. An administrator can switch it on for later changes:`,
@@ -35,6 +35,12 @@ export function explain(error: unknown, keyspace: string): Explanation {
     return { text: `The connection to the server failed (${errorText(error)}).`, canRepeat: true };
   const text = `${capital(errorText(error))}.`;
   return code === "bad_parameter" ? final(text) : { text, canRepeat: true };
+}
+
+/** Only a keyspace with key history reports the start of its window. */
+export function keepsNoHistory(error: unknown): boolean {
+  const { code, problem } = error instanceof HistoryError ? error.failure : {};
+  return code === "compacted" && problem?.earliest === undefined;
 }
 
 /** Whether a failed page of an undo may have reverted keys (R24). */

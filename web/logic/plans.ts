@@ -1,4 +1,4 @@
-import type { NodeShare, Operation, Status, Step, Tone } from "../api/types.ts";
+import type { NodeShare, Operation, Plan, Status, Step, Tone } from "../api/types.ts";
 import { capital, duration, plural, words } from "./format.ts";
 
 export const planKinds = ["rebalance", "drain", "decommission"] as const;
@@ -34,6 +34,23 @@ export function flowsOf(
   return [...pairs.values()]
     .map(({ from, to, steps: own }) => ({ from, to, ...totalsOf(own) }))
     .sort((a, b) => b.moves - a.moves || b.transfers - a.transfers || a.from.localeCompare(b.from));
+}
+
+/** The state that the page shows beside a preview. A change of it replaces the preview, so the two agree. */
+export function premisesOf({ cluster, nodes }: Status): string {
+  const states = nodes.map(({ name, membership, liveness }) => `${name} ${membership} ${liveness}`);
+  return `${states} ${cluster.config["rebalance_enabled"]}`;
+}
+
+const splitCommand = "kvorum rebalance --split";
+
+export function advisesSplits({ needs_splits: needsSplits, empty_nodes: groups = [] }: Plan): boolean {
+  return needsSplits === true || groups.some(({ reason }) => reason.includes(splitCommand));
+}
+
+/** Placement's reasons advise a command, for which the page has a button. */
+export function withOwnAdvice(reason: string, advice = "“Preview with splits” on the page Plans"): string {
+  return reason.replaceAll(splitCommand, advice);
 }
 
 /** What a node holds if the plan does not run. */

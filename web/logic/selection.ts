@@ -4,7 +4,7 @@
  */
 import { parseAgoMs } from "#client/shared";
 import type { Scope, Selection, Version } from "../api/types.ts";
-import { exactTime } from "./format.ts";
+import { exactTime, parseShownTime } from "./format.ts";
 import { hrefOf, type Route } from "./route.ts";
 
 /** The text of the form's fields. An empty one selects everything. */
@@ -24,20 +24,23 @@ export function selectionOf(scope: Scope, filters: Filters, nowMs: number): Sele
 }
 
 /**
- * Turns durations into times, so that every page of a request selects the same changes. The server checks all
- * other text, including a field with only spaces, which must not select everything.
+ * Turns durations and the page's own times into exact times, so that every page of a request selects the same
+ * changes. The server checks all other text, including a field with only spaces, which must not select
+ * everything.
  * @param nowMs - by the server's clock
  */
 export function resolveFilters(filters: Filters, nowMs: number): Omit<Selection, keyof Scope> {
   const given = (text: string): string | undefined => (text === "" ? undefined : text.trim() || text);
-  const timeOf = (text: string): string | undefined => {
+  const timeOf = (text: string, end: "first" | "last"): string | undefined => {
+    const shown = parseShownTime(text.trim(), nowMs);
+    if (shown !== undefined) return exactTime(shown[end]);
     const agoMs = parseAgoMs(text.trim());
     return agoMs === undefined ? given(text) : exactTime(1_000 * Math.max(0, Math.floor(nowMs) - agoMs));
   };
   const { since, until, by, action, type } = filters;
   return {
-    since: timeOf(since),
-    until: timeOf(until),
+    since: timeOf(since, "first"),
+    until: timeOf(until, "last"),
     by: given(by),
     action: given(action),
     type: given(type),

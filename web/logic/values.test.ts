@@ -14,7 +14,9 @@ import {
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 it.each([
-  ['{"a":1}', "text/plain", "json"],
+  ['{"a":1}', "text/plain", "text"],
+  ["[1]", "Application/LD+JSON; charset=utf-8", "json"],
+  ["[1]", "application/json-seq", "text"],
   ["12", "application/json", "json"],
   ["12", "text/plain", "text"],
   ["{broken", "application/json", "text"],
@@ -77,7 +79,7 @@ it("names the bounds of a shard", () => {
 });
 
 it.each([
-  ["{a:1}", "text/plain", true],
+  ["[main]", "text/plain", false],
   ["on", "application/json", true],
   ["on", "text/plain", false],
   ['{"a":1}', "", false],

@@ -17,19 +17,19 @@ const indentDepthMax = 32;
 export function formatsOf(value: Uint8Array, contentType: string): readonly [Format, ...Format[]] {
   const text = utf8Of(value);
   if (text === undefined || /[^\P{Cc}\t\n]/u.test(text)) return ["hex"];
-  const canIndent =
-    isMeantAsJson(text, contentType) && value.length <= shownBytesMax && jsonError(text) === undefined;
-  return canIndent ? ["json", "text", "hex"] : ["text", "hex"];
+  if (value.length > shownBytesMax || jsonError(text) !== undefined) return ["text", "hex"];
+  if (isJsonType(contentType)) return ["json", "text", "hex"];
+  // Text that happens to be JSON can be read indented, but is edited as text.
+  return /^\s*[[{]/.test(text) ? ["text", "json", "hex"] : ["text", "hex"];
 }
 
-function isMeantAsJson(text: string, contentType: string): boolean {
-  return /[/+]json\b/.test(contentType) || /^\s*[[{]/.test(text);
+function isJsonType(contentType: string): boolean {
+  return /^[^;]*[/+]json\s*(;|$)/i.test(contentType);
 }
 
-/** A warning about a value that has the type or the start of JSON, and is none. */
+/** A warning about a value that has the content type of JSON, and is none. */
 export function jsonWarningOf(value: Uint8Array, contentType: string): string | undefined {
-  const text = new TextDecoder().decode(value);
-  const error = isMeantAsJson(text, contentType) ? jsonError(text) : undefined;
+  const error = isJsonType(contentType) ? jsonError(new TextDecoder().decode(value)) : undefined;
   return error && `This is not valid JSON, so a client that reads it as JSON fails: ${error}`;
 }
 

@@ -54,7 +54,7 @@ describe("the verdict", () => {
     const status = statusOf([{}, {}, { ...silent, damage: "bad block" }], { under_replicated: 16 }, 0);
     expect(verdictOf(status)).toMatchObject({
       sentence: "The store of n3 is damaged.",
-      details: ["You cannot lose another node. Bad block."],
+      details: [expect.stringMatching(/You cannot lose another node\. Bad block\.$/)],
     });
   });
 
@@ -74,9 +74,27 @@ describe("the verdict", () => {
       sentence: "n3 is not responding, and 16 of 16 shards have too few replicas.",
       sinceMs: nowMs - 7_000,
       details: [
-        "You cannot lose another node. Restart n3 with the existing data, or start a node on another host to rebuild the replicas on.",
+        "All keys are still available: every shard has a leader. You cannot lose another node. Restart n3 with the existing data, or start a node on another host to rebuild the replicas on.",
       ],
     });
+  });
+
+  it("says that all keys are available only if nothing is known to reject requests", () => {
+    const lost = statusOf([{}, {}, silent], { under_replicated: 16 }, 0);
+    const none = { total: 0, healthy: 0, changing: 0, degraded: 0, unavailable: 0 };
+    const electing = { user: { ...none, total: 16, changing: 1, degraded: 15 }, internal: none };
+    const changes: Partial<Cluster>[] = [
+      { closed: true },
+      { shards: { ...lost.cluster.shards, leaderless: 1 }, shard_conditions: electing },
+    ];
+    for (const status of [
+      ...changes.map((change) => ({ ...lost, cluster: { ...lost.cluster, ...change } })),
+      statusOf([{ ailment: "no_space" }, {}, {}]),
+      statusOf([{ nats_denial: "publish" }, {}, {}]),
+    ]) {
+      const { label, details } = verdictOf(status);
+      expect([label, details.join().includes("All keys")]).toEqual(["Degraded", false]);
+    }
   });
 
   it("promises a repair only if there is a node for it", () => {

@@ -69,7 +69,7 @@ export function verdictOf(
         ? { sinceMs: byLosses }
         : { sinceMs: Date.parse(outage.since), orEarlier: outage.or_earlier }),
       details: [
-        first.isCritical ? first.advice : `${margin} ${first.advice}`,
+        first.isCritical ? first.advice : `${availabilityText(status)}${margin} ${first.advice}`,
         ...others.map(({ what, advice }) => `${what} ${advice}`),
       ],
     };
@@ -99,6 +99,24 @@ export function verdictOf(
     sentence: "You cannot lose any node.",
     details: [why, ...details],
   };
+}
+
+/**
+ * Says that all keys work only if a live node reports the leader of every shard, and nothing else is known
+ * to reject requests. Otherwise it is empty.
+ */
+function availabilityText({ cluster, nodes }: Status): string {
+  const { shards, scrub, closed, standby } = cluster;
+  const mayReject = ({ liveness, ailment, damage, nats_denial: denial }: ClusterNode): boolean =>
+    liveness === "up" && (ailment === "no_space" || damage !== undefined || denial !== undefined);
+  const isCertain =
+    shards.total > 0 &&
+    shards.leaderless === 0 &&
+    (scrub?.mismatch ?? 0) === 0 &&
+    closed !== true &&
+    !nodes.some(mayReject);
+  if (!isCertain) return "";
+  return `All keys ${standby === true ? "can still be read" : "are still available"}: every shard has a leader. `;
 }
 
 /** What is known of nodes that do not report, as a clause. */
@@ -301,7 +319,7 @@ export function verdictWithoutPlacement({
   const stopped = new Set(views.flatMap((view) => view.shards_without_quorum)).size;
   if (stopped === 0 && views.some((view) => view.placement_has_quorum === true)) {
     const details = [
-      "Keys can be read and written. An election takes seconds; if this lasts, check the nodes' logs.",
+      `${lost.length === 0 ? "All shards" : "The shards of the reachable nodes"} have a quorum. An election takes seconds; if this lasts, check the nodes' logs.`,
     ];
     return {
       tone: "warning",

@@ -2,6 +2,7 @@ import { useState } from "preact/hooks";
 import icon from "../icon.svg";
 import { grantsOf } from "../logic/permissions.ts";
 import { useDashboard } from "../state/dashboard.ts";
+import { useFocus } from "../state/focus.ts";
 import { Badge, Card, Notice, PageHead, Stats, submitting } from "../ui/basics.tsx";
 import { Grants } from "../ui/grants.tsx";
 import { Table } from "../ui/table.tsx";
@@ -14,6 +15,7 @@ export function SignIn({
   readonly onToken: (token: string) => void;
 }) {
   const [text, setText] = useState("");
+  const input = useFocus<HTMLInputElement>();
   const token = text.trim();
   const isSendable = /^[\x21-\x7e]*$/.test(token);
   return (
@@ -27,7 +29,7 @@ export function SignIn({
         <label class="field stacked">
           <span>Token</span>
           <input
-            ref={(input) => input?.focus()}
+            ref={input}
             type="password"
             autocomplete="current-password"
             value={text}
@@ -35,7 +37,9 @@ export function SignIn({
           />
         </label>
         {!isSendable && <Notice tone="critical">A token has only visible ASCII characters.</Notice>}
-        {isRejected && text === "" && <Notice tone="critical">The server does not know that token.</Notice>}
+        {isRejected && text === "" && (
+          <Notice tone="critical">The server does not know that token. It may be revoked or expired.</Notice>
+        )}
         <button type="submit" class="primary" disabled={token === "" || !isSendable}>
           Sign in
         </button>

@@ -87,7 +87,7 @@ function Records({ filters }: { readonly filters: Readonly<Record<keyof AuditFil
   );
   const isFiltered = Object.values(filters).some((text) => text !== "");
   const isEdited = hrefOf("audit", draft) !== hrefOf("audit", filters);
-  const note = isEdited ? <Badge tone="warning">not for the edited filters</Badge> : "newest first";
+  const note = isEdited ? <Badge tone="warning">edited filters not applied</Badge> : "newest first";
   return (
     <Card title="Records" note={note}>
       <form class="body" onSubmit={submitting(() => navigate(hrefOf("audit", draft)))}>

@@ -3,6 +3,8 @@ import type { SettingDescription } from "../api/types.ts";
 import { capital, errorText } from "../logic/format.ts";
 import { parseSetting, type SettingValue, withUnits } from "../logic/settings.ts";
 import { useDashboard } from "../state/dashboard.ts";
+import { useFocus } from "../state/focus.ts";
+import { mayLeavePage, useUnsaved } from "../state/unsaved.ts";
 import { useAction } from "../state/use-action.ts";
 import { usePoll } from "../state/use-poll.ts";
 import { Card, Empty, Loaded, Notice, PageHead, Select } from "../ui/basics.tsx";
@@ -17,10 +19,19 @@ export function SettingsPage() {
   const descriptions = usePoll("descriptions", () => api.settingDescriptions());
   const [edited, setEdited] = useState<string | undefined>(undefined);
   const config = cluster.data?.status?.cluster.config;
+  const onEnd = (): void => {
+    setEdited(undefined);
+    document.querySelector<HTMLElement>(`[aria-label="Change ${edited}"]`)?.focus();
+  };
   const change: Column<Setting> = {
     title: "",
     cell: ({ name }) => (
-      <button type="button" class="link" aria-label={`Change ${name}`} onClick={() => setEdited(name)}>
+      <button
+        type="button"
+        class="link"
+        aria-label={`Change ${name}`}
+        onClick={() => name !== edited && mayLeavePage() && setEdited(name)}
+      >
         Change
       </button>
     ),
@@ -41,7 +52,7 @@ export function SettingsPage() {
       cell: (setting) => (
         <>
           <Meaning text={setting.meaning ?? ""} />
-          {edited === setting.name && <Editor setting={setting} onEnd={() => setEdited(undefined)} />}
+          {edited === setting.name && <Editor setting={setting} onEnd={onEnd} />}
         </>
       ),
     },
@@ -100,6 +111,9 @@ function Editor({ setting, onEnd }: { readonly setting: Setting; readonly onEnd:
   const [text, setText] = useState(withUnits(name, value));
   const change = useAction();
   const next = parseSetting(name, text);
+  const [original] = useState(text);
+  useUnsaved(text === original ? undefined : `Discard the new value of ${name}?`, []);
+  const input = useFocus<HTMLInputElement>();
   const save = (): void =>
     change.run(async () => {
       if (typeof next === "string") return;
@@ -116,7 +130,12 @@ function Editor({ setting, onEnd }: { readonly setting: Setting; readonly onEnd:
         ) : (
           <label class="field">
             <span>New value</span>
-            <input type="text" value={text} onInput={(event) => setText(event.currentTarget.value)} />
+            <input
+              ref={input}
+              type="text"
+              value={text}
+              onInput={(event) => setText(event.currentTarget.value)}
+            />
           </label>
         )}
         <ConfirmButton

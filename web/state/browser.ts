@@ -5,15 +5,24 @@
 import { createContext } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { parseRoute, type Route } from "../logic/route.ts";
+import { mayNavigate } from "./unsaved.ts";
 
+/** The route does not change if the user declines to lose something unsaved. */
 export function useRoute(): Route {
-  const [hash, setHash] = useState(location.hash);
+  const [route, setRoute] = useState(() => parseRoute(location.hash));
   useLayoutEffect(() => {
-    const onChange = (): void => setHash(location.hash);
+    let shown = location.hash;
+    const onChange = (): void => {
+      if (location.hash === shown) return;
+      if (mayNavigate(parseRoute(shown), parseRoute(location.hash))) shown = location.hash;
+      else history.replaceState(null, "", shown || "#");
+      // A declined change renders too, which resets the control that has requested it.
+      setRoute(parseRoute(shown));
+    };
     addEventListener("hashchange", onChange);
     return () => removeEventListener("hashchange", onChange);
   }, []);
-  return parseRoute(hash);
+  return route;
 }
 
 export function navigate(href: string): void {

@@ -1,6 +1,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Api } from "../api/api.ts";
 import { noPages, type Progress, runPages, type Tally, type UndoRequest } from "../logic/undo.ts";
+import { useUnsaved } from "./unsaved.ts";
 
 export type UndoJob = UndoRequest &
   Progress & {
@@ -40,14 +41,8 @@ export function useUndo(api: Api): Undoing {
     );
   };
   useEffect(() => stop, []);
-  const isWriting = job?.run !== undefined && job.state === "running";
-  // Closing the tab would leave the undo half done.
-  useEffect(() => {
-    if (!isWriting) return;
-    const ask = (event: Event): void => event.preventDefault();
-    addEventListener("beforeunload", ask);
-    return () => removeEventListener("beforeunload", ask);
-  }, [isWriting]);
+  const isIncomplete = job?.run !== undefined && job.state !== "done";
+  useUnsaved(isIncomplete ? "An undo is incomplete. Leave it half done?" : undefined, "any route");
   return {
     job,
     start: (request, href) => follow(request, href, noPages),

@@ -4,8 +4,9 @@
  */
 import type { ComponentChildren } from "preact";
 import type { Tone } from "../api/types.ts";
-import { capital, errorText } from "../logic/format.ts";
+import { capital, detailOf, errorText } from "../logic/format.ts";
 import { hrefOf } from "../logic/route.ts";
+import { useFocus } from "../state/focus.ts";
 import type { Polled } from "../state/use-poll.ts";
 
 interface Parent {
@@ -25,11 +26,14 @@ interface CardProps extends Parent {
   readonly title: string;
   readonly note?: ComponentChildren;
   readonly controls?: ComponentChildren;
+  /** For a card that the user has opened: it takes the focus, and so scrolls into view. */
+  readonly takesFocus?: boolean;
 }
 
-export function Card({ title, note, controls, children }: CardProps) {
+export function Card({ title, note, controls, takesFocus = false, children }: CardProps) {
+  const card = useFocus<HTMLElement>(takesFocus);
   return (
-    <section class="card" aria-label={title}>
+    <section ref={card} class="card" aria-label={title} tabIndex={-1}>
       <header>
         <h2>{title}</h2>
         {note !== undefined && <span class="note">{note}</span>}
@@ -77,14 +81,14 @@ export function Loaded<T>({
   if (data !== undefined)
     return (
       <div class="loaded">
-        {error !== undefined && <p class="notice warning stale">Not updated: {errorText(error)}.</p>}
+        {error !== undefined && <p class="notice warning stale">Not updated: {detailOf(error)}.</p>}
         {children(data)}
       </div>
     );
   if (error === undefined) return <p class="empty loading">Loading…</p>;
   return (
     <p class="empty" role="alert">
-      Could not load this: {errorText(error)}.{" "}
+      Could not load this: {detailOf(error)}.{" "}
       <button type="button" class="link" onClick={refresh}>
         Try again
       </button>

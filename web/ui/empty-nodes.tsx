@@ -1,15 +1,18 @@
 import type { Cluster } from "../api/types.ts";
 import { names } from "../logic/format.ts";
+import { withOwnAdvice } from "../logic/plans.ts";
 import { Notice } from "./basics.tsx";
 
 interface EmptyNodesProps {
   readonly title: string;
   /** An earlier release reports none. */
   readonly groups: Cluster["empty_nodes"];
+  /** What splits shards, if this page has its own name for that. */
+  readonly advice?: string;
 }
 
 /** Why nodes hold no data, and when that changes. */
-export function EmptyNodes({ title, groups = [] }: EmptyNodesProps) {
+export function EmptyNodes({ title, groups = [], advice }: EmptyNodesProps) {
   return (
     <>
       {groups.map(({ nodes, reason }) => (
@@ -17,7 +20,7 @@ export function EmptyNodes({ title, groups = [] }: EmptyNodesProps) {
           <strong>
             {title} {names(nodes)}:
           </strong>{" "}
-          {reason}.
+          {withOwnAdvice(reason, advice)}.
         </Notice>
       ))}
     </>

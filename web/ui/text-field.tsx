@@ -1,15 +1,20 @@
+import { useFocus } from "../state/focus.ts";
+
 interface TextFieldProps {
   readonly label: string;
   readonly placeholder?: string;
+  readonly takesFocus?: boolean;
   readonly value: string;
   readonly onChange: (value: string) => void;
 }
 
-export function TextField({ label, placeholder, value, onChange }: TextFieldProps) {
+export function TextField({ label, placeholder, takesFocus = false, value, onChange }: TextFieldProps) {
+  const input = useFocus<HTMLInputElement>(takesFocus);
   return (
     <label class="field stacked">
       <span>{label}</span>
       <input
+        ref={input}
         type="text"
         autocomplete="off"
         spellcheck={false}

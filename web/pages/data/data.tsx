@@ -139,7 +139,14 @@ function Browser({ kv, keyspace, prefix, parameters }: BrowserProps) {
             <Empty>Select a key to see its value and its versions. History also lists deleted keys.</Empty>
           </div>
         ) : (
-          <KeyPanel key={`value ${key}`} kv={kv} name={key} version={version} onWritten={onWritten} />
+          <KeyPanel
+            key={`value ${key}`}
+            kv={kv}
+            keyspace={keyspace}
+            name={key}
+            version={version}
+            onWritten={onWritten}
+          />
         )}
         {(follow.isOn || follow.stopped !== undefined) && <Changes follow={follow} linkTo={linkTo} />}
         {key !== undefined && (

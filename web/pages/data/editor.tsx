@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { bytes, type Entry, type Kvorum } from "#client";
+import type { Kvorum } from "#client";
 import {
   becomesPermanent,
   draftOf,
@@ -9,9 +9,11 @@ import {
   jsonWarningOf,
   viewOf,
 } from "../../logic/values.ts";
-import { useAction } from "../../state/use-action.ts";
+import { useFocus } from "../../state/focus.ts";
+import { useUnsaved } from "../../state/unsaved.ts";
 import { Failure, Notice, Segments } from "../../ui/basics.tsx";
 import { ConfirmButton } from "../../ui/confirm.tsx";
+import { type Conflict, useSave, type Version } from "./use-save.ts";
 
 export const formatNames: Readonly<Record<Format, string>> = { json: "JSON", text: "Text", hex: "Hex" };
 const contentTypes: Readonly<Record<Format, string>> = {
@@ -20,8 +22,8 @@ const contentTypes: Readonly<Record<Format, string>> = {
   hex: "application/octet-stream",
 };
 
-/** Null stands for an absent key. */
-type Version = Entry<Uint8Array> | null;
+/** The parameters of the route that select the edited key. */
+const place = ["keyspace", "prefix", "key", "new", "view"];
 
 interface EditorProps {
   readonly kv: Kvorum;
@@ -39,37 +41,38 @@ export function Editor({ kv, name, base, onEnd }: EditorProps) {
   const [format, setFormat] = useState<Format>(
     base === null ? "text" : formatsOf(base.value, base.contentType)[0],
   );
-  const [draft, setDraft] = useState(base === null ? "" : draftOf(base.value, format));
-  const [conflict, setConflict] = useState<{ readonly name: string; readonly current: Version } | undefined>(
-    undefined,
-  );
-  const saving = useAction();
+  const [original] = useState(() => (base === null ? "" : draftOf(base.value, format)));
+  const [draft, setDraft] = useState(original);
+  const release = useUnsaved(draft === original ? undefined : "Discard your unsaved value?", place);
+  // A new key starts with its name.
+  const field = useFocus<HTMLTextAreaElement>(base !== null);
+  const end = (isSaved: boolean): void => {
+    release();
+    onEnd(isSaved);
+  };
+  const saving = useSave(kv, name, () => end(true));
   const encoded = encodeDraft(draft, format);
   const contentType = base?.contentType || contentTypes[format];
   const warning = typeof encoded === "string" ? undefined : jsonWarningOf(encoded, contentType);
-  const save = (expected: Version): void =>
-    saving.run(async () => {
-      if (typeof encoded === "string") return;
-      const keys = kv.at("", { ...bytes, contentType });
-      const condition =
-        expected === null ? ({ ifAbsent: true } as const) : { ifRevision: expected.revision, keepTtl: true };
-      if ((await keys.put(name, encoded, condition)).ok) onEnd(true);
-      else setConflict({ name, current: await keys.get(name) });
-    });
+  const save = (expected: Version): void => {
+    if (typeof encoded !== "string") saving.save(encoded, contentType, expected);
+  };
   const cannotSave = saving.isBusy || typeof encoded === "string" || name === "";
-  const current = conflict?.name === name ? conflict.current : undefined;
+  const current = saving.conflict?.current;
   return (
     <>
       <textarea
+        ref={field}
         class="value editing"
         aria-label="New value"
         spellcheck={false}
+        readOnly={saving.isBusy}
         value={draft}
         onInput={(event) => setDraft(event.currentTarget.value)}
       />
       {typeof encoded === "string" && draft !== "" && <Notice tone="neutral">{encoded}</Notice>}
       {warning !== undefined && draft !== "" && <Notice tone="neutral">{warning}</Notice>}
-      {current !== undefined && <Conflict isNew={base === null} current={current} />}
+      {saving.conflict !== undefined && <NotSaved isNew={base === null} {...saving.conflict} />}
       <Failure error={saving.error} />
       <footer>
         {base === null ? (
@@ -83,7 +86,7 @@ export function Editor({ kv, name, base, onEnd }: EditorProps) {
           <span class="note">Saves only if the key is still at revision {base.revision}.</span>
         )}
         <div class="controls">
-          <button type="button" onClick={() => onEnd(false)}>
+          <button type="button" onClick={() => end(false)}>
             Discard
           </button>
           {current === undefined ? (
@@ -112,14 +115,15 @@ export function Editor({ kv, name, base, onEnd }: EditorProps) {
   );
 }
 
-function Conflict({ isNew, current }: { readonly isNew: boolean; readonly current: Version }) {
+function NotSaved({ isNew, current, isInDoubt }: Conflict & { readonly isNew: boolean }) {
   const what = isNew
     ? "The key already exists"
     : `The key was ${current === null ? "deleted" : "changed"} while you were editing`;
   return (
     <>
       <Notice tone="warning">
-        <strong>Not saved.</strong> {what}.
+        <strong>Not saved.</strong> {what}
+        {isInDoubt && ", possibly after your earlier save"}.
         {current !== null && ` Revision ${current.revision} has this value:`}
       </Notice>
       {current !== null && (

@@ -1,11 +1,13 @@
 import { useState } from "preact/hooks";
 import { bytes as asBytes, type Entry, type Kvorum } from "#client";
 import { bytes, modifiedText, time } from "../../logic/format.ts";
+import { keepsNoHistory } from "../../logic/history-errors.ts";
 import { visible } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { type Format, formatsOf, shownBytesMax } from "../../logic/values.ts";
 import { download } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
+import { useFocus } from "../../state/focus.ts";
 import { useAction } from "../../state/use-action.ts";
 import { usePoll, useRefresh } from "../../state/use-poll.ts";
 import { Card, Empty, Failure, Loaded, Segments, Stats } from "../../ui/basics.tsx";
@@ -23,12 +25,14 @@ interface PanelProps {
 
 export function NewKeyPanel({ kv, prefix, onWritten }: PanelProps & { readonly prefix: string }) {
   const [key, setKey] = useState(prefix);
+  const input = useFocus<HTMLInputElement>();
   return (
     <Card title="New key">
       <div class="body">
         <label class="field stacked">
           <span>Key</span>
           <input
+            ref={input}
             type="text"
             class="mono"
             value={key}
@@ -44,10 +48,11 @@ export function NewKeyPanel({ kv, prefix, onWritten }: PanelProps & { readonly p
 /** @param version - the value is loaded again when this changes */
 export function KeyPanel({
   kv,
+  keyspace,
   name,
   version,
   onWritten,
-}: PanelProps & { readonly name: string; readonly version: number }) {
+}: PanelProps & { readonly keyspace: string; readonly name: string; readonly version: number }) {
   const entry = usePoll<Stored | null>(name, () => kv.at("", asBytes).get(name));
   useRefresh(entry, version);
   /**
@@ -55,13 +60,21 @@ export function KeyPanel({
    * them unseen.
    */
   const [base, setBase] = useState<Stored | undefined>(undefined);
+  const [wasEdited, setEdited] = useState(false);
+  const card = useFocus<HTMLElement>();
+  const onKeyDown = (event: KeyboardEvent): void => {
+    const isInDialog = card.current?.querySelector("dialog") != null;
+    if (event.key === "Escape" && !isInDialog)
+      document.querySelector<HTMLElement>(".keys [aria-current]")?.focus();
+  };
   const onEnd = (isSaved: boolean): void => {
+    setEdited(true);
     setBase(undefined);
     if (isSaved) onWritten(name);
     else entry.refresh();
   };
   return (
-    <section class="card" aria-label="Value">
+    <section ref={card} class="card" aria-label="Value" tabIndex={-1} onKeyDown={onKeyDown}>
       <header>
         <h2 class="mono key">{visible(name)}</h2>
       </header>
@@ -76,6 +89,8 @@ export function KeyPanel({
               <Value
                 kv={kv}
                 entry={found}
+                keyspace={keyspace}
+                wasEdited={wasEdited}
                 onEdit={() => setBase(found)}
                 reload={entry.refresh}
                 onWritten={onWritten}
@@ -89,12 +104,15 @@ export function KeyPanel({
 }
 
 interface ValueProps extends PanelProps {
+  readonly keyspace: string;
   readonly entry: Stored;
+  /** Whether it replaces the editor, which had the focus. */
+  readonly wasEdited: boolean;
   readonly onEdit: () => void;
   readonly reload: () => void;
 }
 
-function Value({ kv, entry, onEdit, reload, onWritten }: ValueProps) {
+function Value({ kv, keyspace, entry, wasEdited, onEdit, reload, onWritten }: ValueProps) {
   const { may } = useDashboard();
   const { key, value, revision, contentType, expires, lease } = entry;
   const formats = formatsOf(value, contentType);
@@ -103,11 +121,12 @@ function Value({ kv, entry, onEdit, reload, onWritten }: ValueProps) {
   const isCut = value.length > shownBytesMax;
   const removal = useAction();
   const remove = (): void =>
-    removal.run(async () => {
-      if ((await kv.delete(key, { ifRevision: revision })).ok) return onWritten(key);
+    removal.run(async (once) => {
+      if ((await kv.delete(key, { ifRevision: revision, ...once })).ok) return onWritten(key);
       reload();
       throw new Error("nothing was deleted, because the key had changed");
-    });
+    }, `${revision}`);
+  const edit = useFocus<HTMLButtonElement>(wasEdited);
   const ending =
     lease === undefined ? (
       expires === undefined ? (
@@ -158,10 +177,10 @@ function Value({ kv, entry, onEdit, reload, onWritten }: ValueProps) {
                 disabled={removal.isBusy}
                 onConfirm={remove}
               >
-                <code>{visible(key)}</code> is deleted, unless it has changed since revision {revision}.
-                Without key history, that is permanent.
+                <code>{visible(key)}</code> is deleted, unless it has changed since revision {revision}.{" "}
+                <Permanence keyspace={keyspace} name={key} />
               </ConfirmButton>
-              <button type="button" class="primary" disabled={isCut} onClick={onEdit}>
+              <button ref={edit} type="button" class="primary" disabled={isCut} onClick={onEdit}>
                 Edit
               </button>
             </>
@@ -170,4 +189,16 @@ function Value({ kv, entry, onEdit, reload, onWritten }: ValueProps) {
       </footer>
     </>
   );
+}
+
+/** Asks for the key's history, because a restricted token may not read the settings of its keyspace. */
+function Permanence({ keyspace, name }: { readonly keyspace: string; readonly name: string }) {
+  const { api } = useDashboard();
+  const { data, error } = usePoll("history", () =>
+    api.history({ keyspace, prefix: "", key: name }, { limit: 1, values: false }),
+  );
+  if (data !== undefined) return <>You can undo this from History, within the window of key history.</>;
+  if (keepsNoHistory(error))
+    return <strong>This keyspace keeps no key history, so that is permanent.</strong>;
+  return <>{error === undefined ? "Checking whether" : "It is unknown whether"} this can be undone.</>;
 }

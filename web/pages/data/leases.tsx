@@ -99,7 +99,7 @@ function LeaseKeys({ id, onRevoked }: { readonly id: string; readonly onRevoked:
     </ConfirmButton>
   );
   return (
-    <Card title="Attached keys" note={<span class="mono">{visible(id)}</span>} controls={controls}>
+    <Card takesFocus title="Attached keys" note={<span class="mono">{visible(id)}</span>} controls={controls}>
       <Failure error={revocation.error} />
       <Loaded from={lease}>
         {({ keys }) => (

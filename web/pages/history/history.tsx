@@ -1,10 +1,11 @@
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import type { Scope, Version } from "../../api/types.ts";
 import { visible } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { type Filters, filtersAround, historyHref, selectionOf, whyNoUndo } from "../../logic/selection.ts";
 import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
+import { useFocus } from "../../state/focus.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { useUndo } from "../../state/use-undo.ts";
 import { Badge, Card, Select, submitting } from "../../ui/basics.tsx";
@@ -31,7 +32,8 @@ export function HistoryView({ scope, filters }: HistoryProps) {
   };
   const listed = historyHref(scope, filters);
   const drafted = historyHref(scope, draft);
-  const form = useRef<HTMLFormElement>(null);
+  // A link that opens this view is gone, but the button History keeps the focus.
+  const form = useFocus<HTMLFormElement>(scope.key !== undefined);
   // A link has changed the filters. Another prefix keeps the draft.
   useLayoutEffect(() => {
     if (listed === drafted) return;
@@ -149,7 +151,7 @@ function Changes({ scope, filters, isEdited }: HistoryProps & { readonly isEdite
   const isFiltered = Object.values(filters).some((text) => text !== "");
   const controls = isFiltered ? <a href={historyHref(scope)}>Clear the selection</a> : undefined;
   const note = isEdited ? (
-    <Badge tone="warning">not for the edited selection</Badge>
+    <Badge tone="warning">edited filters not applied</Badge>
   ) : (
     windowNote(page.data?.earliest)
   );

@@ -2,8 +2,6 @@
  * The preview of an undo, and its real run.
  * @module
  */
-import type { ComponentChildren } from "preact";
-import { useLayoutEffect, useRef } from "preact/hooks";
 import { defaultSeams, fromJson, textOf, utf8Of } from "#client/internal";
 import type { Selection, Tone, UndoneKey } from "../../api/types.ts";
 import { bytes, count, exactTime, plural } from "../../logic/format.ts";
@@ -41,57 +39,51 @@ export function Preview({ preview }: { readonly preview: Undoing }) {
   const isWholeKeyspace = selection.key === undefined && selection.prefix === "";
   const until = tally.last === undefined ? selection.until : exactTime(tally.last.until);
   return (
-    <Focused when={true}>
-      <Card title="Preview" note="Nothing has been changed">
-        <Selected selection={request?.selection ?? { ...selection, until }} />
-        {job.state === "failed" && (
-          <Explained error={job.error} keyspace={selection.keyspace} retry={preview.resume} />
+    <Card takesFocus title="Preview" note="Nothing has been changed">
+      <Selected selection={request?.selection ?? { ...selection, until }} />
+      {job.state === "failed" && (
+        <Explained error={job.error} keyspace={selection.keyspace} retry={preview.resume} />
+      )}
+      {job.state === "running" && (
+        <p class="empty" role="status">
+          Checking… {plural(keys, "key")} so far.
+        </p>
+      )}
+      {request !== undefined && tally.isNearLimit === true && (
+        <Notice tone="warning">
+          The history is near its byte limit. The undo's own writes may shorten the window, which would stop
+          it halfway. Raise <code>history_keep_bytes</code> first.
+        </Notice>
+      )}
+      {job.state === "done" &&
+        (keys === 0 ? <Empty>No change matches, so there is nothing to undo.</Empty> : <Results job={job} />)}
+      <footer>
+        {job.state === "done" && keys > 0 && writes === 0 && (
+          <span class="note">This undo would change no key.</span>
         )}
-        {job.state === "running" && (
-          <p class="empty" role="status">
-            Checking… {plural(keys, "key")} so far.
-          </p>
-        )}
-        {request !== undefined && tally.isNearLimit === true && (
-          <Notice tone="warning">
-            The history is near its byte limit. The undo's own writes may shorten the window, which would stop
-            it halfway. Raise <code>history_keep_bytes</code> first.
-          </Notice>
-        )}
-        {job.state === "done" &&
-          (keys === 0 ? (
-            <Empty>No change matches, so there is nothing to undo.</Empty>
-          ) : (
-            <Results job={job} />
-          ))}
-        <footer>
-          {job.state === "done" && keys > 0 && writes === 0 && (
-            <span class="note">This undo would change no key.</span>
+        {isBusy && <span class="note">Another undo is still running.</span>}
+        <div class="controls">
+          <button type="button" onClick={preview.discard}>
+            Discard
+          </button>
+          {request !== undefined && (
+            <ConfirmButton
+              label="Undo…"
+              class="danger"
+              question={`Revert ${plural(writes, "key")}?`}
+              verb="Undo changes"
+              phrase={isWholeKeyspace ? selection.keyspace : undefined}
+              disabled={isBusy}
+              onConfirm={apply}
+            >
+              This restores {plural(restored, "key")}, deletes {count(deleted)} and skips {count(skipped)},
+              within <ScopeText scope={selection} />. A key that has changed since the preview is skipped too.
+              The undo can itself be undone.
+            </ConfirmButton>
           )}
-          {isBusy && <span class="note">Another undo is still running.</span>}
-          <div class="controls">
-            <button type="button" onClick={preview.discard}>
-              Discard
-            </button>
-            {request !== undefined && (
-              <ConfirmButton
-                label="Undo…"
-                class="danger"
-                question={`Revert ${plural(writes, "key")}?`}
-                verb="Undo changes"
-                phrase={isWholeKeyspace ? selection.keyspace : undefined}
-                disabled={isBusy}
-                onConfirm={apply}
-              >
-                This restores {plural(restored, "key")}, deletes {count(deleted)} and skips {count(skipped)},
-                within <ScopeText scope={selection} />. A key that has changed since the preview is skipped
-                too. The undo can itself be undone.
-              </ConfirmButton>
-            )}
-          </div>
-        </footer>
-      </Card>
-    </Focused>
+        </div>
+      </footer>
+    </Card>
   );
 }
 
@@ -108,82 +100,68 @@ export function Run({ href }: { readonly href: string }) {
   const hasWritten = writes > 0 || isInDoubt;
   const partial = tally.counts["partial"] ?? 0;
   return (
-    <Focused when={state === "running"}>
-      <Card
-        title="Undo"
-        note={<code>{run.action}</code>}
-        controls={<Badge tone={stateTones[state]}>{state}</Badge>}
-      >
-        <Selected selection={selection} />
-        {state !== "done" && (
-          <div
-            class="progress"
-            role="progressbar"
-            aria-label="Keys"
-            aria-valuemin={0}
-            aria-valuemax={run.keys}
-            aria-valuenow={keys}
-          >
-            {keys > 0 && <i class={stateTones[state]} style={{ flex: keys }} />}
-            <i class="neutral" style={{ flex: Math.max(0, run.keys - keys) }} />
-          </div>
-        )}
-        {job.state === "failed" && <Explained error={job.error} keyspace={selection.keyspace} />}
-        {(state === "failed" || state === "stopped") && (
-          <Notice tone="warning">
-            <strong>The undo is incomplete.</strong> It has reverted {plural(writes, "key")}
-            {isInDoubt && ", and possibly more in a request that failed"}.
-            {canResume && " Continuing is safe, and reverts no key twice."}
-          </Notice>
-        )}
-        {partial > 0 && (
-          <Notice tone="critical">
-            The transactions of {plural(partial, "key")} may be reverted only in part. Check the keys that are
-            listed as partial.
-          </Notice>
-        )}
-        <Results job={job} />
-        <footer>
-          <span class="note" role="status">
-            {state === "done"
-              ? `Reverted ${plural(writes, "key")}.`
-              : `${count(keys)} of ${plural(run.keys, "key")} checked.`}
-            {state === "running" && " Keep this tab open."}
-          </span>
-          <div class="controls">
-            {state !== "running" && hasWritten && (
-              <a
-                class="button"
-                href={historyHref(selection, { since: exactTime(run.after), action: run.action })}
-              >
-                Undo this undo…
-              </a>
-            )}
-            {canResume && (
-              <button type="button" class="primary" onClick={resume}>
-                Continue
-              </button>
-            )}
-            <button type="button" onClick={state === "running" ? stop : discard}>
-              {state !== "running" ? "Close" : job.isStopping ? "Stopping…" : "Stop"}
+    <Card
+      title="Undo"
+      takesFocus={state === "running"}
+      note={<code>{run.action}</code>}
+      controls={<Badge tone={stateTones[state]}>{state}</Badge>}
+    >
+      <Selected selection={selection} />
+      {state !== "done" && (
+        <div
+          class="progress"
+          role="progressbar"
+          aria-label="Keys"
+          aria-valuemin={0}
+          aria-valuemax={run.keys}
+          aria-valuenow={keys}
+        >
+          {keys > 0 && <i class={stateTones[state]} style={{ flex: keys }} />}
+          <i class="neutral" style={{ flex: Math.max(0, run.keys - keys) }} />
+        </div>
+      )}
+      {job.state === "failed" && <Explained error={job.error} keyspace={selection.keyspace} />}
+      {(state === "failed" || state === "stopped") && (
+        <Notice tone="warning">
+          <strong>The undo is incomplete.</strong> It has reverted {plural(writes, "key")}
+          {isInDoubt && ", and possibly more in a request that failed"}.
+          {canResume && " Continuing is safe, and reverts no key twice."}
+        </Notice>
+      )}
+      {partial > 0 && (
+        <Notice tone="critical">
+          The transactions of {plural(partial, "key")} may be reverted only in part. Check the keys that are
+          listed as partial.
+        </Notice>
+      )}
+      <Results job={job} />
+      <footer>
+        <span class="note" role="status">
+          {state === "done"
+            ? `Reverted ${plural(writes, "key")}.`
+            : `${count(keys)} of ${plural(run.keys, "key")} checked.`}
+          {state === "running" && " Keep this tab open."}
+        </span>
+        <div class="controls">
+          {state !== "running" && hasWritten && (
+            <a
+              class="button"
+              href={historyHref(selection, { since: exactTime(run.after), action: run.action })}
+            >
+              Undo this undo…
+            </a>
+          )}
+          {canResume && (
+            <button type="button" class="primary" onClick={resume}>
+              Continue
             </button>
-          </div>
-        </footer>
-      </Card>
-    </Focused>
-  );
-}
-
-/** Takes the focus, and so scrolls into view, because the control that had it is elsewhere or gone. */
-function Focused({ when, children }: { readonly when: boolean; readonly children: ComponentChildren }) {
-  const element = useRef<HTMLDivElement>(null);
-  useLayoutEffect(() => {
-    if (when) element.current?.focus();
-  }, [when]);
-  return (
-    <div ref={element} class="focused" tabIndex={-1}>
-      {children}
-    </div>
+          )}
+          <button type="button" onClick={state === "running" ? stop : discard}>
+            {state !== "running" ? "Close" : job.isStopping ? "Stopping…" : "Stop"}
+          </button>
+        </div>
+      </footer>
+    </Card>
   );
 }
 

@@ -130,8 +130,12 @@ function OutOfService({ status }: { readonly status: Status }) {
                 verb="Return to service"
                 disabled={change.isBusy}
                 onConfirm={() =>
-                  change.run(() =>
-                    (membership === "draining" ? undrainNode : recommissionNode)(name).then(cluster.refresh),
+                  change.run(
+                    (once) =>
+                      (membership === "draining" ? undrainNode : recommissionNode)(name, {}, once).then(
+                        cluster.refresh,
+                      ),
+                    `${name} ${membership}`,
                   )
                 }
               >

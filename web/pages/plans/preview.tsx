@@ -3,11 +3,21 @@ import { KvorumError } from "#client";
 import { type Api, hasListings } from "../../api/api.ts";
 import type { Plan, Status } from "../../api/types.ts";
 import { bytes, capital, count, errorText, percent, plural, time } from "../../logic/format.ts";
-import { drainMinutes, etaText, type PlanKind, titleOf, totalsOf, unchanged } from "../../logic/plans.ts";
+import {
+  advisesSplits,
+  drainMinutes,
+  etaText,
+  type PlanKind,
+  premisesOf,
+  titleOf,
+  totalsOf,
+  unchanged,
+  withOwnAdvice,
+} from "../../logic/plans.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
-import { useAction } from "../../state/use-action.ts";
+import { type Once, useAction } from "../../state/use-action.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Badge, Card, Empty, Failure, Loaded, Notice, Select, Stats } from "../../ui/basics.tsx";
 import { ConfirmButton } from "../../ui/confirm.tsx";
@@ -44,11 +54,12 @@ function applyPlan(
   { kv: { admin } }: Api,
   { kind, node }: Subject,
   { plan }: Plan,
+  once: Once,
 ): Promise<{ readonly operation?: string }> {
-  if (kind === "rebalance") return admin.rebalance({ plan });
+  if (kind === "rebalance") return admin.rebalance({ plan }, once);
   return kind === "drain"
-    ? admin.drainNode(node, { plan, for: `${drainMinutes}m` })
-    : admin.decommissionNode(node, { plan });
+    ? admin.drainNode(node, { plan, for: `${drainMinutes}m` }, once)
+    : admin.decommissionNode(node, { plan }, once);
 }
 
 /** A rebalance does what it can in spite of its blockers. */
@@ -56,14 +67,17 @@ function canRun(kind: PlanKind, { steps, splits = [], blockers }: Plan): boolean
   return kind === "rebalance" ? steps.length + splits.length > 0 : blockers.length === 0;
 }
 
-/** A preview never updates by itself: what the user has read is what Apply runs. */
+/**
+ * A preview is not polled, so that the user can read it. When its premises change, another replaces it and
+ * closes its dialog: Apply runs only the plan that is shown.
+ */
 export function Preview({ kind, node = "", status, onApplied }: PreviewProps) {
   const { api } = useDashboard();
   const subject = { kind, node: kind === "rebalance" ? "" : node };
   const isTooOld = kind === "drain" && !hasListings(status);
   const isChosen = (kind === "rebalance" || node !== "") && !isTooOld;
   const [split, setSplit] = useState(false);
-  const preview = usePoll(isChosen ? `${kind} ${split}` : undefined, async () => ({
+  const preview = usePoll(isChosen ? `${kind} ${split} ${premisesOf(status)}` : undefined, async () => ({
     plan: await requestPlan(api, subject, split),
     atMs: Date.now(),
   }));
@@ -80,7 +94,7 @@ export function Preview({ kind, node = "", status, onApplied }: PreviewProps) {
           onChange={(next) => navigate(hrefOf("plans", { kind, node: next }))}
         />
       )}
-      {(split || preview.data?.plan.needs_splits === true) && (
+      {(split || (preview.data !== undefined && advisesSplits(preview.data.plan))) && (
         <button type="button" onClick={() => setSplit(!split)}>
           Preview {split ? "without" : "with"} splits
         </button>
@@ -119,7 +133,6 @@ export function Preview({ kind, node = "", status, onApplied }: PreviewProps) {
             )}
           </Loaded>
         )}
-        {plan !== undefined && <Failure error={preview.error} />}
       </Card>
       {plan?.distribution !== undefined && (
         <Distribution
@@ -155,7 +168,9 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
   const isBlocked = !canRun(kind, plan);
   const isStale = KvorumError.is(apply.error, "conflict");
   const run = (): void =>
-    apply.run(async () => onApplied(plan, (await applyPlan(api, subject, plan)).operation ?? ""));
+    apply.run(async (once) => onApplied(plan, (await applyPlan(api, subject, plan, once)).operation ?? ""));
+  const advice = plan.splits === undefined ? "“Preview with splits”" : "a later rebalance with splits";
+  const lead = withOwnAdvice(plan.reason, advice);
   const again = (
     <button type="button" onClick={previewAgain}>
       Preview the new plan
@@ -163,7 +178,7 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
   );
   return (
     <>
-      <p class="lead">{plan.reason.startsWith(`${node} `) ? plan.reason : capital(plan.reason)}.</p>
+      <p class="lead">{lead.startsWith(`${node} `) ? lead : capital(lead)}.</p>
       {!isBlocked && (
         <Stats
           items={[
@@ -181,7 +196,7 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
           <strong>Less fault tolerance:</strong> {warning}.
         </Notice>
       ))}
-      <EmptyNodes title="No data for" groups={plan.empty_nodes} />
+      <EmptyNodes title="No data for" groups={plan.empty_nodes} advice={advice} />
       {blockers.slice(0, blockersShown).map(({ reason }) => (
         <Notice key={reason} tone={kind === "rebalance" ? "warning" : "critical"}>
           <strong>{kind === "rebalance" ? "Limited:" : "Blocked:"}</strong> {reason}.

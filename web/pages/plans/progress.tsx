@@ -1,7 +1,7 @@
 import { useEffect } from "preact/hooks";
 import type { NodeShare, Operation, Plan, Status, Task } from "../../api/types.ts";
 import { bytes, capital, count, duration, percent, time } from "../../logic/format.ts";
-import { etaText, nextStepOf, stateTones, titleOf, totalsOf } from "../../logic/plans.ts";
+import { etaText, nextStepOf, stateTones, titleOf, totalsOf, withOwnAdvice } from "../../logic/plans.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { usePoll } from "../../state/use-poll.ts";
@@ -95,8 +95,8 @@ function Summary({ operation, status, refresh }: SummaryProps) {
     (finishedAt === undefined ? Date.now() : Date.parse(finishedAt)) - Date.parse(startedAt),
   );
   const run = (): void =>
-    cancel.run(async () => {
-      await api.kv.admin.cancelOperation(id);
+    cancel.run(async (once) => {
+      await api.kv.admin.cancelOperation(id, {}, once);
       refresh();
     });
   const controls = may.changesCluster && isRunning && (
@@ -118,7 +118,7 @@ function Summary({ operation, status, refresh }: SummaryProps) {
       note={<Badge tone={stateTones[state]}>{state}</Badge>}
       controls={controls}
     >
-      <p class="lead">{capital(operation.reason)}.</p>
+      <p class="lead">{capital(withOwnAdvice(operation.reason))}.</p>
       <Bar operation={operation} />
       <Stats
         items={[

@@ -59,7 +59,7 @@ export function FindJob({ directory, name }: { readonly directory: QueueDirector
     </form>
   );
   return (
-    <Card title="Find a job" note={<span class="mono">{visible(name)}</span>} controls={form}>
+    <Card takesFocus title="Find a job" note={<span class="mono">{visible(name)}</span>} controls={form}>
       <Failure error={action.error} />
       {found !== undefined && (
         <Table

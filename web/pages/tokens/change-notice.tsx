@@ -1,5 +1,6 @@
 import type { Token } from "../../api/types.ts";
 import { capital, names } from "../../logic/format.ts";
+import { useFocus } from "../../state/focus.ts";
 import { Notice } from "../../ui/basics.tsx";
 
 /** A change of a token that has succeeded, with the parts of its response that the user must see. */
@@ -15,8 +16,9 @@ export function ChangeNotice({
   readonly onDismiss: () => void;
 }) {
   const { text, secret, unconfirmed = [], warnings = [] } = change;
+  const button = useFocus<HTMLButtonElement>();
   const dismiss = (
-    <button type="button" onClick={onDismiss}>
+    <button ref={button} type="button" onClick={onDismiss}>
       {secret === undefined ? "Dismiss" : "I have copied it"}
     </button>
   );

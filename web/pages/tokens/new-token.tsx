@@ -1,9 +1,11 @@
 import { useState } from "preact/hooks";
+import { KvorumError } from "#client";
 import { isRestrictable, roles } from "../../logic/permissions.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { type GrantFields, grantOf, rateFieldsOf, ratesOf } from "../../logic/token-form.ts";
 import { useDashboard } from "../../state/dashboard.ts";
-import { useAction } from "../../state/use-action.ts";
+import { useUnsaved } from "../../state/unsaved.ts";
+import { isInDoubt, type Once, useAction } from "../../state/use-action.ts";
 import { Card, Failure, Select, submitting } from "../../ui/basics.tsx";
 import { TextField } from "../../ui/text-field.tsx";
 import type { Change } from "./change-notice.tsx";
@@ -18,18 +20,33 @@ export function NewToken({ onChange }: { readonly onChange: (change: Change) => 
   const [ttl, setTtl] = useState("");
   const [rateFields, setRateFields] = useState(rateFieldsOf({}));
   const [grants, setGrants] = useState<readonly GrantFields[]>([firstGrant]);
-  const create = async (): Promise<void> => {
+  const form = JSON.stringify([name, ttl, rateFields, grants]);
+  const [blank] = useState(form);
+  const release = useUnsaved(form === blank ? undefined : "Discard the new token?", ["new"]);
+  const create = async (once: Once): Promise<void> => {
     const rates = ratesOf(rateFields);
     if (typeof rates === "string") throw new Error(rates);
     const fields = { name, grants: grants.map(grantOf), ttl: ttl === "" ? null : ttl, ...rates };
-    onChange({ ...(await api.kv.admin.createToken(fields)), text: `Created ${name}.` });
+    const token = await api.kv.admin.createToken(fields, once).catch((error: unknown) => {
+      // The server has recognised a repeat, and does not store the first response's secret.
+      if (!KvorumError.is(error, "conflict") || !isInDoubt(error)) throw error;
+      return { warnings: ["its secret was lost with a response: rotate the token for a new one"] };
+    });
+    release();
+    onChange({ ...token, text: `Created ${name}.` });
   };
   return (
     <Card title="New token">
-      <form onSubmit={submitting(() => creation.run(create))}>
+      <form onSubmit={submitting(() => creation.run(create, form))}>
         <div class="body">
           <div class="fields">
-            <TextField label="Name" placeholder="such as billing" value={name} onChange={setName} />
+            <TextField
+              takesFocus
+              label="Name"
+              placeholder="such as billing"
+              value={name}
+              onChange={setName}
+            />
             <TextField label="Expires after" placeholder="never, or 90d" value={ttl} onChange={setTtl} />
             <RateInputs fields={rateFields} onChange={setRateFields} />
           </div>
@@ -49,7 +66,7 @@ export function NewToken({ onChange }: { readonly onChange: (change: Change) => 
         <Failure error={creation.error} />
         <footer>
           <div class="controls">
-            <a class="button" href={hrefOf("tokens")}>
+            <a class="button" href={hrefOf("tokens")} onClick={release}>
               Cancel
             </a>
             <button type="submit" class="primary" disabled={name === "" || creation.isBusy}>

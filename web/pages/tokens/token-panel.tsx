@@ -4,7 +4,8 @@ import { time } from "../../logic/format.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { rateFieldsOf, ratesOf } from "../../logic/token-form.ts";
 import { useDashboard } from "../../state/dashboard.ts";
-import { useAction } from "../../state/use-action.ts";
+import { useUnsaved } from "../../state/unsaved.ts";
+import { type Once, useAction } from "../../state/use-action.ts";
 import { Card, Failure, submitting } from "../../ui/basics.tsx";
 import { ConfirmButton } from "../../ui/confirm.tsx";
 import { Grants } from "../../ui/grants.tsx";
@@ -25,8 +26,15 @@ export function TokenPanel({ token, onChange }: TokenPanelProps) {
   const action = useAction();
   const [rateFields, setRateFields] = useState(rateFieldsOf(token));
   const [overlap, setOverlap] = useState("1h");
-  const change = (text: string, send: () => Promise<Omit<Change, "text">>): void =>
-    action.run(async () => onChange({ ...(await send()), text }));
+  const [original] = useState(JSON.stringify(rateFields));
+  const isEdited = JSON.stringify(rateFields) !== original;
+  const release = useUnsaved(isEdited ? `Discard the new rates of ${name}?` : undefined, ["name"]);
+  const change = (text: string, send: (once: Once) => Promise<Omit<Change, "text">>): void =>
+    action.run(async (once) => {
+      const result = await send(once);
+      release();
+      onChange({ ...result, text });
+    }, text);
   const setRates = (): Promise<Token> => {
     const rates = ratesOf(rateFields);
     return typeof rates === "string" ? Promise.reject(new Error(rates)) : admin.changeToken(name, rates);
@@ -46,7 +54,7 @@ export function TokenPanel({ token, onChange }: TokenPanelProps) {
         question={`Revoke ${name}?`}
         verb="Revoke token"
         disabled={action.isBusy}
-        onConfirm={() => change(`Revoked ${name}.`, () => admin.revokeToken(name))}
+        onConfirm={() => change(`Revoked ${name}.`, (once) => admin.revokeToken(name, {}, once))}
       >
         Every client with this token loses its access, its watches and its Redis connections. This cannot be
         undone.{isOwn && " You are signed in with this token."}
@@ -54,7 +62,7 @@ export function TokenPanel({ token, onChange }: TokenPanelProps) {
     </>
   );
   return (
-    <Card title={`Token ${name}`} note={note.filter(Boolean).join(", ")} controls={controls}>
+    <Card takesFocus title={`Token ${name}`} note={note.filter(Boolean).join(", ")} controls={controls}>
       <div class="body">
         <Grants grants={token.grants} />
         <form class="fields" onSubmit={submitting(() => change(`Set the rates of ${name}.`, setRates))}>

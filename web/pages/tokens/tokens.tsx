@@ -4,6 +4,7 @@ import { bytes, count, time } from "../../logic/format.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
 import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
+import { useUnsaved } from "../../state/unsaved.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Badge, Card, Loaded, Notice, PageHead } from "../../ui/basics.tsx";
 import { Grants } from "../../ui/grants.tsx";
@@ -44,6 +45,8 @@ export function TokensPage({ parameters }: Route) {
     () => pauseMs,
   );
   const [changes, setChanges] = useState<readonly Change[]>([]);
+  const hasSecret = changes.some(({ secret }) => secret !== undefined);
+  useUnsaved(hasSecret ? "The new secret cannot be shown again. Have you copied it?" : undefined, []);
   const onChange = (change: Change): void => {
     // A later change must not replace a secret that the user has yet to copy.
     setChanges((before) => [change, ...before.filter(({ secret }) => secret !== undefined)]);
