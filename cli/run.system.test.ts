@@ -202,9 +202,9 @@ describe("several URLs", () => {
 
   it("a write with an unknown outcome is not retried without an idempotency key", async () => {
     answer = "hang up";
-    const argv = ["del", "--prefix", "a", "--yes", "--url", `${fixture.url},${fixture.url}`];
-    expect(await kvorum(argv)).toMatchObject({ code: 6 });
-    expect(requests.length).toBe(1);
+    // Before its confirmation, `del` sends one such request.
+    await kvorum(["del", "--prefix", "a", "--url", `${fixture.url},${fixture.url}`]);
+    expect(requests.map(({ method }) => method)).toEqual(["POST"]);
   });
 
   it("a read is retried", async () => {

@@ -8,7 +8,6 @@ import { contentType, idempotencyId, ifAbsent, ifRevision, json, lease, ttl } fr
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
-import { showingProgress } from "../../output/key-progress.ts";
 import { resultText } from "../../output/values.ts";
 import { isJson, isJsonType } from "./declared-json.ts";
 import { readValue } from "./input.ts";
@@ -57,6 +56,8 @@ function startsLikeJson(value: Uint8Array): boolean {
 /** `kvorum del KEY`. Deleting an absent key succeeds. */
 export async function deleteKey(context: Context, purges: boolean): Promise<number> {
   if (!purges) return await write(context, { method: "DELETE" });
+  // `kvorum get` shares this file, and must start without the display's modules.
+  const { showingProgress } = await import("../../output/key-progress.ts");
   const pager = new Pager(context);
   const result = await showingProgress(context, async (shared, progress) => {
     progress.start("purged", 0, "page");
