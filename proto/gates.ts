@@ -132,6 +132,10 @@ export const gates = {
   plannedParts: 11,
   /** Placement counts the failures of each node (R140). */
   nodeFailures: 11,
+  /** Every router reads the cursor of a part of a listing by time, and every shard ends within a slot (R138). */
+  historyParts: 11,
+  /** A keyspace records that it has kept history since its creation. */
+  wholeHistory: 11,
 } as const;
 
 export type Feature = keyof typeof gates;

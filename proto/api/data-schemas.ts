@@ -16,7 +16,15 @@ export const dataSchemas = {
     description: "The key was deleted, or did not exist",
     type: "object",
     required: ["deleted", "revision"],
-    properties: { deleted: { type: "boolean" }, revision: { $ref: "#/components/schemas/Revision" } },
+    properties: {
+      deleted: { type: "boolean" },
+      revision: { $ref: "#/components/schemas/Revision" },
+      cursor: {
+        description:
+          "Only with Kvorum-Parts: the purge is unfinished. Continue it with `DELETE /v1/scan?start=KEY&end=KEY%00&purge=true`",
+        type: "string",
+      },
+    },
     examples: [{ deleted: true, revision: 1795251623667083 }],
   },
   Counted: {

@@ -54,7 +54,7 @@ export function createKeyspace(
   };
   const created = withHistory(withTier(keyspace, c.tier ?? "warm"), c.historyMs ?? 0, stampMicros);
   tables.putKeyspace(
-    created.history !== undefined && hasFeature(state.cluster?.version, "separateWrites")
+    created.history !== undefined && hasFeature(state.cluster?.version, "wholeHistory")
       ? { ...created, history: { ...created.history, createdMicros: stampMicros } }
       : created,
   );

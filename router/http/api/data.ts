@@ -186,6 +186,7 @@ export const dataResources = {
         "cursor",
         "encoding",
       ],
+      headers: ["Kvorum-Parts"],
       responses: { 200: "History" },
       codes: ["key_empty", "key_too_large", "compacted", "request_too_large"],
     },

@@ -307,6 +307,8 @@ export const requestHeaders = {
   "Kvorum-Masked-Token":
     "Replaces Authorization at the process that issued this Kvorum-Pad, whose PAD is XORed with the token",
   "Kvorum-Pad": "Requests a one-time pad of 0 to 4096 bytes",
+  "Kvorum-Parts":
+    "`1` says that the caller continues what one request cannot finish: it merges the `parts` of a listing by time, and follows the `cursor` of a key's purge",
   "Kvorum-Results":
     "`none` leaves `results` empty, so that a transaction over several shards responds one consensus round sooner. Retries must send it too",
   "Kvorum-Routed":

@@ -62,10 +62,7 @@ export function unfinishedPurge(outcome: PurgeOutcome): Problem {
 
 /** After a failure, the caller gets the result of its delete now, and meets the error when it continues. */
 export function purgeCursorAfter(outcome: PurgeOutcome): string | null {
-  return purgeCursorOf(outcome.kind === "failed" ? noBytes : outcome.rest);
-}
-
-export function purgeCursorOf(rest: Uint8Array | undefined): string | null {
+  const rest = outcome.kind === "failed" ? noBytes : outcome.rest;
   return rest === undefined ? null : marker + cursorOf(rest);
 }
 

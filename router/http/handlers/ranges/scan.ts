@@ -1,4 +1,3 @@
-import { noBytes } from "#proto";
 import type { RangeDeleteIntent, RangeDeleteOutcome, Router, ScanOutcome } from "#router/routing";
 import { invariant } from "#runtime";
 import { authoriseRange } from "../../auth/access.ts";
@@ -19,7 +18,13 @@ import type { Query } from "../../request/query.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import { ServerExchange } from "../../server/server-exchange.ts";
 import { headOfMany, type NodeName, problemOf, servedHead } from "../failures.ts";
-import { type PurgeOptions, PurgeRequest, purgeCursorOf, readPurgeCursor, unfinishedPurge } from "./purge.ts";
+import {
+  type PurgeOptions,
+  PurgeRequest,
+  purgeCursorAfter,
+  readPurgeCursor,
+  unfinishedPurge,
+} from "./purge.ts";
 import { ScanLines } from "./scan-lines.ts";
 import { ScanPage } from "./scan-page.ts";
 
@@ -119,9 +124,8 @@ export class ScanHandler {
       if (purge === undefined) exchange.json(200, head, { deleted, cursor, ...recordedFields(outcome) });
       else if (rest !== undefined) exchange.json(200, head, { deleted, cursor });
       else {
-        // After a failure, the caller gets its count now, and meets the error when it continues.
         purge.run((purged) => {
-          const next = purgeCursorOf(purged.kind === "failed" ? noBytes : purged.rest);
+          const next = purgeCursorAfter(purged);
           exchange.audit?.note({ isPartial: next !== null });
           exchange.json(200, head, { deleted, cursor: next });
         });
@@ -134,7 +138,7 @@ export class ScanHandler {
       if (purged.kind === "failed")
         return exchange.fail(purged.code === "standby" ? problemOf(purged, "") : unfinishedPurge(purged));
       exchange.audit?.note({ isPartial: purged.rest !== undefined });
-      exchange.json(200, "", { deleted: 0, cursor: purgeCursorOf(purged.rest) });
+      exchange.json(200, "", { deleted: 0, cursor: purgeCursorAfter(purged) });
     });
   }
 

@@ -233,7 +233,7 @@ export class Listing {
 
   /** Another node must be able to read the cursor of a part. */
   get #mayDivide(): boolean {
-    return this.#intent.acceptsParts === true && hasFeature(this.#context.clusterVersion(), "separateWrites");
+    return this.#intent.acceptsParts === true && hasFeature(this.#context.clusterVersion(), "historyParts");
   }
 
   get #hasWorkedEnough(): boolean {
