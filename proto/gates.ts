@@ -132,7 +132,7 @@ export const gates = {
   plannedParts: 11,
   /** Placement counts the failures of each node (R140). */
   nodeFailures: 11,
-  /** Every router reads the cursor of a part of a listing by time, and every shard ends within a slot (R138). */
+  /** Routers read the cursor of a part of a listing, and shards can end one within a slot (R138). */
   historyParts: 11,
   /** A keyspace records that it has kept history since its creation. */
   wholeHistory: 11,
