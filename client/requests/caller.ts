@@ -176,7 +176,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     return { url, multiplexer: shared.batching ? new Multiplexer(url, shared) : undefined };
   }
 
-  /** Lets new calls start at the nodes that are up, and fall back to the given addresses and the other nodes. */
+  /** Lets new calls start at the nodes that are up. The given addresses come next, then the other nodes. */
   #useNodes(up: readonly LearntNode[], known: readonly LearntNode[]): void {
     const { urls, seams } = this.#options;
     const ordered = new Set([...up.map(({ url }) => url), ...urls, ...known.map(({ url }) => url)]);

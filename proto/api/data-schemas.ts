@@ -118,7 +118,7 @@ export const dataSchemas = {
             },
             leader: { description: "The name of the leader's node", type: ["string", "null"] },
             voters: {
-              description: "The leader and its healthy followers, which serve linearizable reads",
+              description: "The leader and the healthy voters, which serve reads",
               type: "array",
               items: { type: "string" },
             },

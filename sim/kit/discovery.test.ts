@@ -113,3 +113,19 @@ it("the checks catch a client that trusts an address after its probe", { tags: [
     "a write is in the other cluster",
   ]);
 });
+
+it("R137: a client follows its given addresses to a cluster that has replaced its own", {
+  tags: ["slow"],
+}, async () => {
+  await using old = (await startTestCluster({ seed: 1, nodes: 3, shards: 1 })) as Cluster;
+  await using rebuilt = (await startTestCluster({ seed: 2, nodes: 3, shards: 1 })) as Cluster;
+  let current = old;
+  const fetch = (url: string, init: RequestInit): Promise<Response> => current.fetch(url, init);
+  const urls = old.nodes.map(({ url }) => url);
+  const kv = new Kvorum({ ...rebuilt.clientSeams(), urls, discovery: true, token, fetch });
+  for (let i = 0; i < 3; i++) await kv.put("a", "old");
+  current = rebuilt;
+  await kv.put("a", "new");
+  expect((await rebuilt.client().get("a"))?.value).toBe("new");
+  expect((await old.client().get("a"))?.value).toBe("old");
+});
