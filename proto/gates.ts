@@ -136,6 +136,8 @@ export const gates = {
   historyParts: 11,
   /** A keyspace records that it has kept history since its creation. */
   wholeHistory: 11,
+  /** Every process serves `sharedCacheMethod` (R135). */
+  sharedCaches: 11,
 } as const;
 
 export type Feature = keyof typeof gates;

@@ -201,6 +201,7 @@ export class AssembledNode {
     rpc.serve(ratesMethod, new DemandLedger(clock).serve);
     rpc.receive(relayMethod, (...request) => router.relay(...request));
     rpc.serve(reservationMethods.reserve, queue.serve);
+    this.services.cachePeers.routers = () => this.placement.routers;
     return queue;
   }
 

@@ -181,7 +181,7 @@ it.each(holders)("every Consul and legacy route rejects the %s token", async (ho
 const keyless =
   "PING ECHO HELLO AUTH CLIENT COMMAND CONFIG FUNCTION INFO SELECT READONLY READWRITE MULTI EXEC DISCARD UNWATCH RESET QUIT TIME";
 /** The commands inside a script are checked: see test/integration/redis-scripts.test.ts. */
-const scripting = ["EVAL", "EVALSHA", "SCRIPT"];
+const scripting = ["EVAL", "EVALSHA", "EVAL_RO", "EVALSHA_RO", "SCRIPT"];
 
 it.each(holders)("every Redis command rejects the %s token", async (holder) => {
   const socket = connect(ports.redis, "127.0.0.1");

@@ -99,6 +99,8 @@ export type { LeaseOwner } from "./services/leases/limit.ts";
 export { type Lease, leaseCondition, leaseRange, lockDelayKey } from "./services/leases/rows.ts";
 export { ReservationQueue } from "./services/reservations/queue.ts";
 export type { ReservationApi, ReserveIntent } from "./services/reservations/reservations.ts";
+export type { CachePeersApi } from "./services/shared-cache/cache-peers.ts";
+export { SharedCache } from "./services/shared-cache/shared-cache.ts";
 export type { StandbyApi } from "./services/standby/standby.ts";
 export type { Span } from "./services/undo/spans.ts";
 export {

@@ -1,4 +1,4 @@
-import { hasFeature, reservationMethods, type Settings } from "#proto";
+import { hasFeature, reservationMethods, type Settings, sharedCacheMethod } from "#proto";
 import type { Rpc } from "#transport";
 import { AuditLog } from "./access/audit/audit-log.ts";
 import { Accounts } from "./access/tenants/accounts.ts";
@@ -12,6 +12,7 @@ import type { Router } from "./router.ts";
 import type { LeaseBackend } from "./services/leases/calls.ts";
 import { Leases } from "./services/leases/leases.ts";
 import { Reservations } from "./services/reservations/reservations.ts";
+import { CachePeers } from "./services/shared-cache/cache-peers.ts";
 import { Standby } from "./services/standby/standby.ts";
 import type { UndoIntent, UndoOutcome } from "./services/undo/types.ts";
 import { Undo, type UndoBackend } from "./services/undo/undo.ts";
@@ -30,6 +31,7 @@ export class Services {
   readonly leases: Leases;
   readonly standby: Standby;
   readonly reservations: Reservations;
+  readonly cachePeers: CachePeers;
   /** The listeners admit each request of a client here, before they call the router. */
   readonly accounts: Accounts;
   readonly rates: RateLimits;
@@ -49,6 +51,8 @@ export class Services {
     this.standby = new Standby({ ...backend, random, cache, clusterVersion });
     this.reservations = new Reservations(context, clusterVersion);
     rpc.serve(reservationMethods.exclude, this.reservations.exclusions.serve);
+    this.cachePeers = new CachePeers(context);
+    rpc.serve(sharedCacheMethod, this.cachePeers.serve);
 
     // Below that version, the setting could not switch sharing off.
     const isShared = (): boolean => this.#isSharingEnabled && hasFeature(clusterVersion(), "sharing");

@@ -78,6 +78,7 @@ export class RedisClient {
       clusterVersion: router.clusterVersion,
       limits: () => ({ maxValueBytes: 2 ** 20, maxInflightBytes: 2 ** 28 }),
       databases,
+      cachePeers: services.cachePeers,
     };
     const scripts =
       scriptsByRouter.get(router) ??
@@ -90,7 +91,7 @@ export class RedisClient {
       scripts,
       version: "test",
       tokens: new Authenticator({}),
-      cursors: new Cursors(this.#random),
+      cursors: new Cursors(this.#random, services.cachePeers),
       unread: new UnreadResponses(clock),
     });
   }

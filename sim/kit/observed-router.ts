@@ -36,6 +36,7 @@ function observeServices(services: Services, observers: Observers): ObservedFron
     standby: services.standby,
     audit: services.audit,
     accounts: services.accounts,
+    cachePeers: services.cachePeers,
     reservations: {
       ...reservations,
       admit: (intent) => reservations.admit(intent),

@@ -80,6 +80,54 @@ describe("R127: scripts are serializable", () => {
     expect(sorted(counts)).toEqual(upTo(counts.length));
   });
 
+  it.each([40, 256])("a script with %i keys commits beside plain writes to its last", async (length) => {
+    const keys = [...upTo(length - 1).map((i) => `many${i}`), `many~${length}`];
+    let isRunning = true;
+    const counts: unknown[] = [];
+    const writers = upTo(6).map(async (i) => {
+      for (const redis = client(i); isRunning; ) counts.push(await redis.incr(keys.at(-1)!));
+    });
+    const redis = client();
+    try {
+      for (const _ of upTo(2))
+        counts.push(await redis.eval(count.replaceAll("[1]", "[#KEYS]"), length, ...keys));
+    } finally {
+      isRunning = false;
+      await Promise.all(writers);
+    }
+    expect(sorted(counts)).toEqual(upTo(counts.length));
+    await expect(redis.eval(count, 257, ...upTo(257))).rejects.toThrow("limited to 256 keys");
+  });
+
+  it("each script of a pipeline has a later TIME", async () => {
+    const pipeline = client().pipeline();
+    for (const _ of upTo(200)) pipeline.eval("return redis.call('TIME')", 1, "timed");
+    const replies = (await pipeline.exec()) as [null, [string, string]][];
+    const times = replies.map(([, [seconds, micros]]) => Number(seconds) * 1e6 + Number(micros));
+    expect(sorted([...new Set(times)])).toEqual(times);
+  });
+
+  it("EVAL_RO and EVALSHA_RO read, and reject a write", async () => {
+    const redis = client();
+    await redis.set("readable", "1");
+    expect(await redis.eval_ro("return redis.call('GET', KEYS[1])", 1, "readable")).toBe("1");
+    const sha = String(await redis.script("LOAD", count));
+    await expect(redis.evalsha_ro(sha, 1, "readable")).rejects.toThrow(
+      /^ERR Write commands are not allowed from read-only scripts\./,
+    );
+    expect(await redis.evalsha(sha, 1, "readable")).toBe(2);
+  });
+
+  it("R26: a key is gone for a script once its TTL has ended", async () => {
+    const redis = client();
+    for (const i of upTo(10)) {
+      await redis.set("brief", 5, "PX", 20);
+      const expiresMs = await redis.pexpiretime("brief");
+      await until("the TTL has ended", () => Date.now() > expiresMs + 1);
+      expect(await client(i).eval("return redis.call('EXISTS', KEYS[1])", 1, "brief")).toBe(0);
+    }
+  });
+
   it("a TTL that scripts extend loses no extension", async () => {
     await client().set("lock", "mine", "PXAT", 4e12);
     const extend = "return redis.call('PEXPIREAT', KEYS[1], redis.call('PEXPIRETIME', KEYS[1]) + 1)";
@@ -191,10 +239,30 @@ describe("R128: a script is confined", () => {
     expect(await terms()).toEqual(before);
   });
 
-  it("a node that lacks a script responds with NOSCRIPT", async () => {
-    const sha = String(await client(0).script("LOAD", "return 'only here'"));
-    await expect(client(1).evalsha(sha, 0)).rejects.toThrow(/^NOSCRIPT/);
-    expect(await client(0).evalsha(sha, 0)).toBe("only here");
+  it("R135: all nodes have one cache of scripts, and a lookup keeps the order of a pipeline", async () => {
+    const [first, second, third] = [client(0), client(1), client(2)];
+    const sha = String(await first.script("LOAD", `${count} -- shared`));
+    expect(await second.script("EXISTS", "0".repeat(40), sha)).toEqual([0, 1]);
+    const replies = await second.pipeline().evalsha(sha, 1, "shared").incr("shared").exec();
+    expect(replies?.map(([error, n]) => error ?? n)).toEqual([1, 2]);
+    expect(await third.multi().evalsha(sha, 1, "shared").exec()).toEqual([[null, 3]]);
+    await third.script("FLUSH");
+    for (const redis of [first, second, third])
+      await expect(redis.evalsha(sha, 1, "shared")).rejects.toThrow(/^NOSCRIPT/);
+  });
+
+  it("R135: any node continues a SCAN", async () => {
+    const pool = [client(0), client(1), client(2)];
+    const keys = upTo(40).map((i) => `scanned${100 + i}`);
+    await client().mset(keys.flatMap((key) => [key, 1]));
+    const found: string[] = [];
+    for (let page = 0, cursor = "0"; page === 0 || cursor !== "0"; page++) {
+      const [next, some] = await pool[page % 3]!.scan(cursor, "MATCH", "scanned*", "COUNT", 2);
+      found.push(...some);
+      cursor = next;
+    }
+    expect(found).toEqual(keys);
+    await expect(client().scan(12_345)).rejects.toThrow("restart the scan with 0");
   });
 
   async function startRouter(number: 1 | 2, flags: readonly string[]): Promise<number> {
@@ -216,6 +284,13 @@ describe("R128: a script is confined", () => {
     await expect(some.eval(count, 1, "b")).rejects.toThrow(/^NOPERM/);
     await expect(some.eval("return redis.call('GET', 'hot')", 1, "a/1")).rejects.toThrow(/^NOPERM/);
     await expect(some.eval("return redis.call('FLUSHALL')", 0)).rejects.toThrow(/but not FLUSHALL/);
+    const sha = String(await some.script("LOAD", "return 'own'"));
+    await look.script("FLUSH");
+    expect([await look.script("EXISTS", sha), await some.evalsha(sha, 0)]).toEqual([[0], "own"]);
+    await look.select(2);
+    expect(await look.eval("return redis.call('EXISTS', 'a', 'b')", 1, "a")).toBe(0);
+    await using kv = new Kvorum(servers.cluster.member("n1").client.url);
+    expect((await kv.admin.listKeyspaces()).map(({ name }) => name)).not.toContain("redis-2");
   });
 
   it("--redis-scripts off rejects them, and a transaction with one", async () => {

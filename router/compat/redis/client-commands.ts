@@ -4,7 +4,7 @@ import type { Clock } from "#runtime";
 import type { ClientState } from "./client-state.ts";
 import { type Arguments, type CommandSpec, noKeys, noValue } from "./command.ts";
 import { databasesCount } from "./databases.ts";
-import { readGlob } from "./glob.ts";
+import { checkPatternBytes, readGlob } from "./glob.ts";
 import { bulk, ok, type Reply, ReplyError, syntaxError } from "./reply.ts";
 import { wrongArity } from "./string-commands.ts";
 
@@ -214,8 +214,13 @@ const settings: Readonly<Record<string, string>> = {
   timeout: "0",
 };
 
+const configPatternsMax = 256;
+
 /** `CONFIG GET pattern…` */
 function config([, , ...patterns]: Arguments): Reply {
+  if (patterns.length > configPatternsMax)
+    throw new ReplyError(`ERR CONFIG GET is limited to ${configPatternsMax} patterns`);
+  checkPatternBytes(patterns.reduce((sum, { length }) => sum + length, 0));
   const globs = patterns.map((pattern) => readGlob(Buffer.from(latin1Of(pattern).toLowerCase(), "latin1")));
   const found = Object.entries(settings).filter(([name]) =>
     globs.some((glob) => glob.matches(Buffer.from(name))),

@@ -120,13 +120,13 @@ export class RedisConnectionState {
   #inFlight = 0;
   /** A command on an entire database is in flight. */
   #isExclusive = false;
-  /** The last command waits for its account. Later ones must not overtake it. */
+  /** The last command waits for its account, or for the script caches of other processes. Later ones must not overtake it. */
   #isWaiting = false;
   /** The account of the data command that was started last. */
   #account: Account | undefined;
   readonly #reader: { resume(): void } | undefined;
 
-  /** @param reader - is resumed when a command has stopped waiting for its account, and calls `dispatch` */
+  /** @param reader - is resumed when a command has stopped waiting, and calls `dispatch` */
   constructor(id: number, socket: ClientSocket, options: ConnectionOptions, reader?: { resume(): void }) {
     this.#reader = reader;
     this.#socket = socket;
@@ -306,13 +306,14 @@ export class RedisConnectionState {
   }
 
   /** @throws ReplyError, Problem */
-  #serve(name: string, { args, bytes }: Command, responder: Responder): void {
-    if (this.#isInMulti && !unqueuedCommands.includes(name))
+  #serve(name: string, command: Command, responder: Responder): void {
+    const { args, bytes } = command;
+    if (name in scriptCommands) this.#lookUpScripts(name, command, responder);
+    else if (this.#isInMulti && !unqueuedCommands.includes(name))
       responder.respond(this.#queue(name, args, bytes));
     else if (isStateCommand(name)) this.#serveState(name, args, responder);
     else if (name in databaseCommands) this.#serveDatabase(name, args, responder);
     else if (name in clientCommands) responder.respond(this.#replyTo(name, args));
-    else if (name in scriptCommands) this.#serveScript(name, args, responder);
     else {
       const work = this.#workOf(name, args);
       this.#check(work);
@@ -322,9 +323,30 @@ export class RedisConnectionState {
   }
 
   /** @throws ReplyError */
-  #serveScript(name: string, args: Arguments, responder: Responder): void {
+  #lookUpScripts(name: string, command: Command, responder: Responder): void {
+    const owner = this.#permissions().principal.name;
+    const lookup = this.#scripts().lookupFor(name, command.args, owner, this.#isInMulti);
+    if (lookup === undefined) return this.#serveScript(name, command, responder);
+    this.#isWaiting = true;
+    lookup((work) => {
+      this.#isWaiting = false;
+      try {
+        this.#serveScript(name, command, responder, work);
+      } catch (error) {
+        responder.respond(this.#reject(name, rejectionOf(error), true));
+      }
+      this.#resume();
+    });
+  }
+
+  /**
+   * @param work - the result of the command's lookup
+   * @throws ReplyError
+   */
+  #serveScript(name: string, { args, bytes }: Command, responder: Responder, work?: KeyWork): void {
+    if (this.#isInMulti) return responder.respond(this.#queue(name, args, bytes, work));
     const scripts = this.#scripts();
-    const step = scripts.parse(name, args, this.#permissions());
+    const step = work ?? scripts.parse(name, args, this.#permissions());
     if ("ops" in step) return responder.respond(step.reply([]));
     const keys = declaredKeys(step).map(bytesOfText);
     const caller = this.#callerOf(responder);
@@ -350,7 +372,7 @@ export class RedisConnectionState {
   }
 
   #serveDatabase(name: string, args: Arguments, { respond, reserve }: Responder): void {
-    const { router, services, cursors, random } = this.#options;
+    const { router, services, cursors, random, clock } = this.#options;
     const permissions = this.#permissions();
     const { database } = this.#client;
     const isClosed = (): boolean => this.#socket.destroyed;
@@ -361,6 +383,7 @@ export class RedisConnectionState {
       services,
       cursors,
       random,
+      clock,
       database,
       address,
       permissions,
@@ -478,7 +501,7 @@ export class RedisConnectionState {
   }
 
   /** @throws ReplyError, Problem */
-  #queue(name: string, args: Arguments, bytes: number): Reply {
+  #queue(name: string, args: Arguments, bytes: number, work?: KeyWork): Reply {
     const isChange = isStateCommand(name) && name !== "UNWATCH";
     // The conditions of MSETNX would be those of the whole transaction.
     if (
@@ -489,22 +512,19 @@ export class RedisConnectionState {
     )
       throw new ReplyError("ERR Command not allowed inside a transaction");
     // Copy the arguments, because they are views that would keep a much larger chunk alive.
-    const command = this.#queuedCommandOf(
-      name,
-      args.map((argument) => Buffer.from(argument)),
-    );
+    const copies = args.map((argument) => Buffer.from(argument));
+    const command = work === undefined ? this.#queuedCommandOf(name, copies) : { work, args: copies };
     if ("work" in command) this.#check(command.work);
     // `EVALSHA` holds a script that it has not sent.
     this.#transaction?.queue(
       command,
-      bytes + (name === "EVALSHA" && "source" in command ? command.source.length : 0),
+      bytes + (name.startsWith("EVALSHA") && "source" in command ? command.source.length : 0),
     );
     return "QUEUED";
   }
 
   /** As in Redis, invalid arguments are reported by `EXEC` and do not affect the other commands. */
   #queuedCommandOf(name: string, args: Arguments): QueuedCommand {
-    // A transaction must not run without its script.
     const scripts = name in scriptCommands ? this.#scripts() : undefined;
     try {
       const parsed: Step | KeyWork =
@@ -568,7 +588,7 @@ function logSlow(
 }
 
 function unknownCommand([name = noValue, ...args]: Arguments): ReplyError {
-  if (["EVAL_RO", "EVALSHA_RO", "FCALL", "FCALL_RO"].includes(nameOf(name)))
+  if (["FCALL", "FCALL_RO"].includes(nameOf(name)))
     return new ReplyError(`ERR unknown command '${name}': use EVAL or EVALSHA`);
   const shown = args.slice(0, 8).map((argument) => `'${argument.subarray(0, 64)}' `);
   const text = `ERR unknown command '${name.subarray(0, 128)}', with args beginning with: ${shown.join("")}`;

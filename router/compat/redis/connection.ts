@@ -88,7 +88,7 @@ export class Connection {
     this.#read();
   }
 
-  /** Continues after a command has waited for its principal's account. */
+  /** Continues after a command has waited for its principal's account, or for other processes. */
   resume(): void {
     this.#read();
   }

@@ -8,7 +8,7 @@ import {
   type ReadSpec,
   type ScannedItem,
 } from "#router/routing";
-import type { Random } from "#runtime";
+import type { Clock, Random } from "#runtime";
 import {
   type Arguments,
   type CommandSpec,
@@ -17,7 +17,7 @@ import {
   type Responder,
   replyBytesMax,
 } from "./command.ts";
-import type { Cursors } from "./cursors.ts";
+import type { Cursors, Position } from "./cursors.ts";
 import {
   type DatabaseRouter,
   type DatabaseServices,
@@ -26,7 +26,7 @@ import {
   keyspaceOf,
   timeoutMs,
 } from "./databases.ts";
-import { errorOf } from "./errors.ts";
+import { errorOf, rejectionOf } from "./errors.ts";
 import { type Glob, readGlob } from "./glob.ts";
 import { integerIn } from "./numbers.ts";
 import { bulk, ok, type Reply, ReplyError, syntaxError } from "./reply.ts";
@@ -36,6 +36,7 @@ export interface DatabaseContext {
   readonly services: DatabaseServices;
   readonly cursors: Cursors;
   readonly random: Pick<Random, "below">;
+  readonly clock: Pick<Clock, "soon">;
   readonly database: number;
   readonly permissions: Permissions;
   /** The IP address of the client. */
@@ -57,6 +58,8 @@ const pageBytesMax = 4 * 1024 * 1024;
 const randomSampleKeys = 1_000;
 /** Estimated memory overhead of one key in a reply. */
 const keyBytes = 64;
+/** The steps of a pattern that one turn takes, about 2 ms (R13). */
+const sliceSteps = 500_000;
 
 export const databaseCommands: Readonly<Record<string, DatabaseCommand>> = {
   SCAN: reading(-2, scan),
@@ -64,22 +67,23 @@ export const databaseCommands: Readonly<Record<string, DatabaseCommand>> = {
     const glob = readGlob(pattern);
     const found: Uint8Array[] = [];
     let bytes = 0;
-    const take = (page: readonly ScannedItem[]): ReplyError | undefined => {
-      const before = bytes;
-      for (const { key } of page) {
-        if (!glob.matches(key)) continue;
-        found.push(key);
-        bytes += key.length + keyBytes;
-      }
-      context.reserve(bytes - before);
-      return bytes > replyBytesMax ? new ReplyError("ERR too many keys for one reply: use SCAN") : undefined;
-    };
+    const take: PageTaker = (page, next) =>
+      selectMatches(context, glob, page, (keys) => {
+        const before = bytes;
+        for (const key of keys) {
+          found.push(key);
+          bytes += key.length + keyBytes;
+        }
+        context.reserve(bytes - before);
+        next(bytes > replyBytesMax ? new ReplyError("ERR too many keys for one reply: use SCAN") : undefined);
+      });
     walk(context, rangeOf(glob), take, (failure) => done(failure ?? found));
   }),
   DBSIZE: reading(1, (_, context, done) => {
     let count = 0;
-    const take = (page: readonly ScannedItem[]): undefined => {
+    const take: PageTaker = (page, next) => {
       count += page.length;
+      next();
     };
     walk(context, everything, take, (failure) => done(failure ?? count));
   }),
@@ -150,21 +154,44 @@ function readPage(
   });
 }
 
-/**
- * Reads all pages of a range.
- * @param take - called for each page; returns an error to stop
- */
+/** Receives each page of a walk, and calls `next` to continue, or with an error to stop. */
+type PageTaker = (page: readonly ScannedItem[], next: (failure?: ReplyError) => void) => void;
+
+/** Reads all pages of a range. */
 function walk(
   context: DatabaseContext,
   range: KeyRange,
-  take: (page: readonly ScannedItem[]) => ReplyError | undefined,
+  take: PageTaker,
   done: (failure: ReplyError | undefined) => void,
 ): void {
-  readPage(context, range, { limit: pageKeys }, done, ({ items, rest }) => {
-    const failure = take(items);
-    if (failure !== undefined || rest === undefined || context.isClosed()) done(failure);
-    else walk(context, { ...range, start: rest }, take, done);
-  });
+  readPage(context, range, { limit: pageKeys }, done, ({ items, rest }) =>
+    take(items, (failure) => {
+      if (failure !== undefined || rest === undefined || context.isClosed()) done(failure);
+      else walk(context, { ...range, start: rest }, take, done);
+    }),
+  );
+}
+
+/** Matches a page in slices, so that no pattern stalls the process. It stops if the client disconnects. */
+function selectMatches(
+  { clock, isClosed }: DatabaseContext,
+  glob: Glob,
+  page: readonly ScannedItem[],
+  done: (keys: Uint8Array[]) => void,
+): void {
+  const found: Uint8Array[] = [];
+  const items = page.values();
+  const matchSlice = (): void => {
+    for (let steps = 0; steps < sliceSteps; ) {
+      const key = items.next().value?.key;
+      if (key === undefined) return done(found);
+      if (glob.matches(key)) found.push(key);
+      steps += glob.stepsFor(key);
+    }
+    if (isClosed()) done(found);
+    else clock.soon(matchSlice);
+  };
+  matchSlice();
 }
 
 function scan(
@@ -172,19 +199,32 @@ function scan(
   context: DatabaseContext,
   done: (reply: Reply) => void,
 ): void {
-  const { cursors, database } = context;
+  const { cursors, database, permissions } = context;
   const { glob, limit, isOtherType } = readScanOptions(options);
   const cursor = cursorIn(from);
   const range = rangeOf(glob);
-  const start = cursor === 0 ? range.start : cursors.find(cursor, database);
-  if (start === undefined)
-    throw new ReplyError("ERR the cursor has expired or belongs to another node: restart the scan with 0");
-  readPage(context, { ...range, start }, { limit }, done, ({ items, rest }) => {
-    const next = rest === undefined ? 0 : cursors.add(cursor, database, rest);
-    const keys = items.map(({ key }) => key).filter((key) => !isOtherType && glob.matches(key));
-    done([bulk(String(next)), keys]);
+  const owner = permissions.principal.name;
+  const readFrom = (position: Position | undefined): void =>
+    readPage(context, { ...range, start: position?.start ?? range.start }, { limit }, done, (page) =>
+      selectMatches(context, glob, isOtherType ? [] : page.items, (keys) => {
+        const next = page.rest && cursors.add(owner, cursor, { ...position, database, start: page.rest });
+        done([bulk(String(next ?? 0)), keys]);
+      }),
+    );
+  if (cursor === 0) return readFrom(undefined);
+  cursors.find(owner, cursor, (position) => {
+    if (position?.database !== database) return done(unknownCursor);
+    try {
+      readFrom(position);
+    } catch (error) {
+      done(rejectionOf(error));
+    }
   });
 }
+
+const unknownCursor = new ReplyError(
+  "ERR the cursor has expired, or the node that issued it has stopped: restart the scan with 0",
+);
 
 function cursorIn(argument: Uint8Array): number {
   const text = latin1Of(argument);

@@ -1,5 +1,6 @@
 import type { Attribution, GroupId, Txn, TxnCompare, TxnOp, TxnOpResult } from "#proto";
 import {
+  type CachePeersApi,
   executeOps,
   type Failure,
   type OpsRequest,
@@ -22,6 +23,7 @@ const createTimeoutMs = 30_000;
 export type DatabaseRouter = Pick<Router, "read" | "execute" | "scan" | "deleteRange" | "admin" | "shardOf">;
 export interface DatabaseServices extends Pick<Services, "audit" | "accounts"> {
   readonly reservations: ReservationApi;
+  readonly cachePeers: CachePeersApi;
 }
 
 export type KeyRequest = Omit<OpsRequest, "keyspace" | "timeoutMs">;

@@ -90,6 +90,10 @@ class Fixture {
         clusterVersion: () => 1,
       }),
       accounts: new Accounts(),
+      cachePeers: {
+        register: () => {},
+        request: (_request: unknown, _take: unknown, end: () => void) => end(),
+      },
       reservations: { exclusions: { holdsWrites: () => false } } as unknown as ReservationApi,
     };
     const rules = tokens === undefined ? undefined : parseTokenFile(tokens);

@@ -70,7 +70,7 @@ export class RedisServer {
     const runner = options.scriptRunner;
     this.#scriptRunner = runner;
     const databases = new Databases(router, services);
-    const { reservations } = services;
+    const { reservations, cachePeers } = services;
     const shared: ConnectionOptions = {
       router,
       services,
@@ -82,8 +82,9 @@ export class RedisServer {
       limits,
       databases,
       scripts:
-        runner && new Scripts({ runner, databases, reservations, clock, random, limits, clusterVersion }),
-      cursors: new Cursors(random),
+        runner &&
+        new Scripts({ runner, databases, reservations, cachePeers, clock, random, limits, clusterVersion }),
+      cursors: new Cursors(random, cachePeers),
       unread,
       slowLog: options.slowLog,
     };

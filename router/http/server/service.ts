@@ -50,7 +50,7 @@ export interface Backend {
       "open" | "renew" | "close" | "closeNamed" | "list" | "scopeOf"
     >;
   };
-  readonly services: Pick<Services, "undo" | "accounts" | "audit"> & {
+  readonly services: Pick<Services, "undo" | "accounts" | "audit" | "cachePeers"> & {
     readonly leases: LeaseApi;
     readonly standby: StandbyApi;
     readonly reservations: ReservationApi;

@@ -2,7 +2,6 @@ import { readFileSync } from "node:fs";
 import { LuaWasmModule } from "lua-redis-wasm";
 import { describe, expect, it } from "vitest";
 import { type Batch, type ReadKey, type Step, scriptLimits } from "./batch.ts";
-import { cacheLimits, ScriptCache } from "./cache.ts";
 import { evaluateBatch, type TimeLimit } from "./evaluator.ts";
 import { Lua } from "./lua.ts";
 
@@ -215,26 +214,5 @@ describe("R128: a script", () => {
       replies: ["1", { error: "NOPERM no write" }, { error: "NOPERM no read" }],
       writes: [],
     });
-  });
-});
-
-describe("R128: the cache", () => {
-  it("keeps the scripts of owners apart", () => {
-    const cache = new ScriptCache();
-    const { sha } = cache.add("ann", Buffer.from("return 1"));
-    cache.flush("bob");
-    expect([cache.find("ann", sha)?.source, cache.find("bob", sha)]).toEqual(["return 1", undefined]);
-  });
-
-  it.each([
-    [cacheLimits.scriptsMax, 8],
-    [cacheLimits.bytesMax / scriptLimits.sourceBytesMax, scriptLimits.sourceBytesMax],
-  ])("holds %i scripts of %i bytes, and then drops the least recently used", (count, bytes) => {
-    const cache = new ScriptCache();
-    const add = (i: number) => cache.add("", Buffer.from(`${i}`.padEnd(bytes))).sha;
-    const [first = "", second = ""] = Array.from({ length: count }, (_, i) => add(i));
-    expect(cache.find("", first)).toBeDefined();
-    add(count);
-    expect([cache.find("", first) !== undefined, cache.find("", second)]).toEqual([true, undefined]);
   });
 });

@@ -1,20 +1,25 @@
-/** The commands `EVAL`, `EVALSHA` and `SCRIPT` (ADR 117). @module */
+/** The commands `EVAL`, `EVALSHA`, their read-only forms, and `SCRIPT` (ADR 117). @module */
+import { createHash } from "node:crypto";
 import { gates, hasFeature, latin1Of, type TxnCompare } from "#proto";
 import type { Permissions } from "#router/http";
-import { type Arguments, type CommandSpec, type KeyWork, noKeys, noValue } from "../command.ts";
+import { type CachePeersApi, SharedCache } from "#router/routing";
+import { type Arguments, type CommandSpec, type KeyWork, nameOf, noKeys, noValue } from "../command.ts";
 import type { Databases } from "../databases.ts";
 import { replyOf } from "../errors.ts";
 import { integerIn } from "../numbers.ts";
 import { nullArray, ok, type Reply, ReplyError } from "../reply.ts";
 import type { Transaction } from "../transaction.ts";
 import { compileErrorPrefix, type PlainReply, type Script, type Step, scriptLimits } from "./batch.ts";
-import { ScriptCache } from "./cache.ts";
 import { replyOfPlain } from "./plain-reply.ts";
 import { type Job, type JobOutcome, type QueueOptions, ScriptQueue } from "./queue.ts";
+
+const cacheLimits = { entriesMax: 4_096, bytesMax: 16_777_216 } as const;
 
 export const scriptCommands: Readonly<Record<string, CommandSpec>> = {
   EVAL: { arity: -3, flags: ["write"], keys: noKeys },
   EVALSHA: { arity: -3, flags: ["write"], keys: noKeys },
+  EVAL_RO: { arity: -3, flags: ["readonly"], keys: noKeys },
+  EVALSHA_RO: { arity: -3, flags: ["readonly"], keys: noKeys },
   SCRIPT: {
     arity: -2,
     flags: ["fast"],
@@ -25,7 +30,11 @@ export const scriptCommands: Readonly<Record<string, CommandSpec>> = {
 
 export interface ScriptsOptions extends QueueOptions {
   readonly databases: Databases;
+  readonly cachePeers: CachePeersApi;
 }
+
+/** Consults the other processes. `done` receives the work of the command, unless `parse` is to find that. */
+export type Lookup = (done: (work?: KeyWork) => void) => void;
 
 /** The connection that runs a job. */
 export interface Caller extends Pick<Job, "isAuthenticated" | "reserve"> {
@@ -43,12 +52,48 @@ interface Call {
 /** The scripts of all connections of one process. */
 export class Scripts {
   readonly #options: ScriptsOptions;
-  readonly #cache = new ScriptCache();
+  /** The sources, by their SHA-1. */
+  readonly #cache: SharedCache;
   /** The queues that have jobs, by database and keys. */
   readonly #queues = new WeakMap<Permissions, Map<string, ScriptQueue>>();
 
   constructor(options: ScriptsOptions) {
     this.#options = options;
+    this.#cache = new SharedCache("redis-scripts", cacheLimits, options.cachePeers);
+  }
+
+  /**
+   * What must precede one of `scriptCommands`, so that all processes behave as one server (R135).
+   * @param isQueued - the command is part of a `MULTI`, and must have no effect before `EXEC`
+   * @throws ReplyError
+   */
+  lookupFor(name: string, args: Arguments, owner: string, isQueued: boolean): Lookup | undefined {
+    if (name === "EVALSHA" || name === "EVALSHA_RO") {
+      const sha = shaIn(args[1]);
+      if (sha === "" || this.#cache.get(owner, sha) !== undefined) return undefined;
+      return (done) => this.#cache.fetch(owner, sha, () => done());
+    }
+    const subcommand = name === "SCRIPT" ? nameOf(args[1]) : "";
+    if (subcommand === "EXISTS") return this.#lookupOfExists(owner, args.slice(2).map(shaIn));
+    if (subcommand !== "FLUSH" || isQueued) return undefined;
+    checkFlushOptions(args.slice(2));
+    return (done) => this.#cache.clear(owner, () => done(replying(() => ok)));
+  }
+
+  /** @throws ReplyError */
+  #lookupOfExists(owner: string, shas: readonly string[]): Lookup | undefined {
+    if (shas.length > cacheLimits.entriesMax)
+      throw new ReplyError(`ERR SCRIPT EXISTS is limited to ${cacheLimits.entriesMax} scripts`);
+    const missing = new Set(shas.filter((sha) => sha !== "" && this.#cache.get(owner, sha) === undefined));
+    if (missing.size === 0) return undefined;
+    return (done) =>
+      this.#cache.findElsewhere(owner, missing, (found) => done(this.#exists(owner, shas, found)));
+  }
+
+  #exists(owner: string, shas: readonly string[], elsewhere?: ReadonlySet<string>): KeyWork {
+    const exists = (sha: string): boolean =>
+      elsewhere?.has(sha) === true || this.#cache.get(owner, sha) !== undefined;
+    return replying(() => shas.map((sha) => Number(exists(sha))));
   }
 
   /**
@@ -72,10 +117,17 @@ export class Scripts {
       throw new ReplyError(
         `ERR the arguments of a script are limited to ${scriptLimits.argumentBytesMax} bytes`,
       );
-    const script = name === "EVAL" ? this.#add(owner, text) : this.#find(owner, text);
+    const script = name.startsWith("EVALSHA") ? this.#find(owner, shaIn(text)) : this.#add(owner, text);
     if (script === undefined) throw new ReplyError("NOSCRIPT No matching script. Please use EVAL.");
     const words = rest.map((word) => latin1Of(word));
-    return { kind: "script", ...script, keys: words.slice(0, keyCount), args: words.slice(keyCount) };
+    const isReadOnly = name.endsWith("_RO");
+    return {
+      kind: "script",
+      ...script,
+      keys: words.slice(0, keyCount),
+      args: words.slice(keyCount),
+      isReadOnly,
+    };
   }
 
   /** @param sharedKeys - the keys of its queue, which include its own. One queue keeps the order of calls. */
@@ -150,17 +202,16 @@ export class Scripts {
 
   /** @throws ReplyError */
   #parseSubcommand([, subcommand = noValue, ...rest]: Arguments, owner: string): Step | KeyWork {
-    const replying = (reply: () => Reply): KeyWork => ({ ops: [], reply });
     switch (latin1Of(subcommand).toUpperCase()) {
       case "LOAD":
         return { kind: "compile", ...this.#add(owner, rest[0] ?? noValue) };
       case "EXISTS":
-        return replying(() => rest.map((sha) => Number(this.#find(owner, sha) !== undefined)));
+        return this.#exists(owner, rest.map(shaIn));
       case "FLUSH":
-        if (!/^(?:A?SYNC)?$/i.test(rest.join(" ")))
-          throw new ReplyError("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+        checkFlushOptions(rest);
         return replying(() => {
-          this.#cache.flush(owner);
+          // The reply of `EXEC` does not wait for the other processes.
+          this.#cache.clear(owner, () => {});
           return ok;
         });
       default:
@@ -170,13 +221,21 @@ export class Scripts {
   }
 
   /** @throws ReplyError */
-  #add(owner: string, source: Uint8Array): Script {
-    if (source.length <= scriptLimits.sourceBytesMax) return this.#cache.add(owner, source);
-    throw new ReplyError(`ERR a script is limited to ${scriptLimits.sourceBytesMax} bytes`);
+  #add(owner: string, bytes: Uint8Array): Script {
+    if (bytes.length > scriptLimits.sourceBytesMax)
+      throw new ReplyError(`ERR a script is limited to ${scriptLimits.sourceBytesMax} bytes`);
+    const sha = createHash("sha1").update(bytes).digest("hex");
+    const known = this.#find(owner, sha);
+    // Two texts can have the same SHA-1.
+    const source = latin1Of(bytes);
+    if (known?.source === source) return known;
+    this.#cache.set(owner, sha, source);
+    return { source, sha };
   }
 
-  #find(owner: string, sha: Uint8Array): Script | undefined {
-    return sha.length === 40 ? this.#cache.find(owner, latin1Of(sha).toLowerCase()) : undefined;
+  #find(owner: string, sha: string): Script | undefined {
+    const source = this.#cache.get(owner, sha);
+    return source === undefined ? undefined : { source, sha };
   }
 
   #forgetInvalid(owner: string, steps: readonly Step[], replies: readonly PlainReply[]): void {
@@ -184,13 +243,28 @@ export class Scripts {
       const reply = replies[i];
       const isError = typeof reply === "object" && reply !== null && "error" in reply;
       if (step.kind !== "command" && isError && reply.error.startsWith(compileErrorPrefix))
-        this.#cache.remove(owner, step.sha);
+        this.#cache.delete(owner, step.sha);
     }
   }
 }
 
 export function declaredKeys(step: Step): readonly string[] {
   return step.kind === "script" ? step.keys : [];
+}
+
+/** Empty unless the argument has the length of a SHA-1. */
+function shaIn(argument: Uint8Array | undefined): string {
+  return argument?.length === 40 ? latin1Of(argument).toLowerCase() : "";
+}
+
+function replying(reply: () => Reply): KeyWork {
+  return { ops: [], reply };
+}
+
+/** @throws ReplyError */
+function checkFlushOptions(options: Arguments): void {
+  if (!/^(?:A?SYNC)?$/i.test(options.join(" ")))
+    throw new ReplyError("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
 }
 
 function tooManyKeys(): ReplyError {
