@@ -240,3 +240,14 @@ it("a start within the versions of a key outside the bounds lists none of them",
       .versions.length;
   expect([listed("secret"), listed("public")]).toEqual([1, 0]);
 });
+
+it("R138: a part that ends within a slot lists no later key of that slot", () => {
+  const names = Array.from({ length: 40 }, (_, i) => `k${i}`);
+  const fixture = new Fixture(
+    names.map((name) => [name, "1"]),
+    true,
+  );
+  const keys = names.map((name) => fixture.encoded(name)).sort(compareBytes);
+  const counts = keys.map((end) => fixture.list({ end, limit: 100 }).length);
+  expect(counts).toEqual(keys.map((_, before) => before));
+});

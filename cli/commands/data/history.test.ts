@@ -97,6 +97,18 @@ it("R138: the purge of one key continues with the cursor of its delete", async (
 });
 
 it.each([
+  [["history", "k"], "read 0 changes"],
+  [["history", "k", "--summary"], "read 0 changes"],
+  [["del", "k", "--purge"], "purged 0 pages"],
+])("%j shows its progress on a terminal after a second", async (words, text) => {
+  fixture.respond = () => {
+    fixture.pass(1_000);
+    return pageOf([]);
+  };
+  expect((await fixture.kvorum(words, { terminal: true })).err).toContain(text);
+});
+
+it.each([
   [[], "a key or --prefix"],
   [["k", "--prefix", "p"], "a key or --prefix"],
   [["k", "--since", "1h", "--until", "2h"], "is before --since"],
