@@ -280,4 +280,17 @@ describe("a cluster of one node and one shard", () => {
     expect(await steps()).toEqual(previewed);
     await card.getByText(`${previewed.length} / ${previewed.length}`, { exact: true }).waitFor();
   });
+
+  it("undoes the last ten minutes of a keyspace that is younger", async () => {
+    await kv.admin.createKeyspace({ name: "young", shards: 1, history_ms: 3_600_000 });
+    const young = kv.keyspace("young");
+    await young.put("t/a", 1);
+    await page.goto(`${origin}/#/data?keyspace=young&prefix=t/&view=history`);
+    await page.getByLabel("Since").fill("10m");
+    await button("Preview undo").click();
+    await button("Undo…").click();
+    await button("Undo changes").click();
+    await page.getByText("Reverted 1 key.").waitFor();
+    expect(await young.get("t/a")).toBeNull();
+  });
 });
