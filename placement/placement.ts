@@ -164,6 +164,11 @@ export class Placement {
     if (this.#started) this.#agent.announceStop();
   }
 
+  /** Whether the stop still has to reach placement's leader, which would otherwise count a failure (R140). */
+  get isAnnouncingStop(): boolean {
+    return this.#started && !this.#agent.isStopKnown;
+  }
+
   /** Notifies placement's leader that the store is damaged. `onMayWithdraw` follows its decision (R117). */
   announceDamage(reason: string): void {
     this.#agent.announceDamage(reason);

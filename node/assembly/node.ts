@@ -55,6 +55,8 @@ import { undrainAtStart } from "./undrain.ts";
 /** How long a stopping node waits for its leader transfers. */
 const handOverMs = 4_000;
 const handOverPollMs = 20;
+/** The longest wait for placement to acknowledge a stop. It may have no quorum. */
+const announceStopMs = 250;
 
 /** The delay before a node without known peers searches again. */
 const searchAgainMs = 1_000;
@@ -582,12 +584,15 @@ export class AssembledNode {
   handOver(done: () => void): void {
     const { clock } = this.#options;
     if (this.isWithdrawn) return done();
-    const untilMs = clock.nowMs() + handOverMs;
+    const startMs = clock.nowMs();
     this.#stopping = true;
     this.placement.announceStop();
     this.#setDraining(true);
     const poll = (): void => {
-      if (this.#stopped || this.host.leadersToTransfer === 0 || clock.nowMs() >= untilMs) done();
+      const waitedMs = clock.nowMs() - startMs;
+      const isAnnouncing = this.placement.isAnnouncingStop && waitedMs < announceStopMs;
+      const isTransferring = this.host.leadersToTransfer > 0 && waitedMs < handOverMs;
+      if (this.#stopped || !(isAnnouncing || isTransferring)) done();
       else clock.after(handOverPollMs, poll);
     };
     poll();

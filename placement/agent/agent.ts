@@ -63,7 +63,8 @@ export class Agent {
   #inFlight = false;
   #reportAgain = false;
   #sentAtMs = Number.NEGATIVE_INFINITY;
-  #isStopping = false;
+  /** The sequence number of the first report that announces the stop. */
+  #stopSequence: number | undefined;
   #damage: string | undefined;
   #stopped = false;
   #cancel: Cancel = () => {};
@@ -98,8 +99,13 @@ export class Agent {
   }
 
   announceStop(): void {
-    this.#isStopping = true;
+    this.#stopSequence ??= this.#sequence + 1;
     this.reportSoon();
+  }
+
+  /** Whether placement's leader has accepted a report that announces the stop. */
+  get isStopKnown(): boolean {
+    return this.#stopSequence !== undefined && (this.#acknowledged?.sequence ?? 0) >= this.#stopSequence;
   }
 
   announceDamage(reason: string): void {
@@ -199,7 +205,7 @@ export class Agent {
       absent: this.#nodesToCheck.filter((node) => host().suspected(node)),
       replicas,
       removed,
-      ...(this.#isStopping ? { isStopping: true } : {}),
+      ...(this.#stopSequence === undefined ? {} : { isStopping: true }),
       ...(this.#damage === undefined ? {} : { damage: this.#damage }),
     });
     this.#sentAtMs = clock.nowMs();
