@@ -1,6 +1,8 @@
 import { HistoryError } from "../api/history-error.ts";
 import { capital, errorText, exactTime } from "./format.ts";
 
+const transientCodes: readonly string[] = ["unavailable", "timeout", "too_busy", "rate_limited"];
+
 export interface Explanation {
   readonly text: string;
   /** What the user can run about it. */
@@ -34,13 +36,18 @@ export function explain(error: unknown, keyspace: string): Explanation {
   if (code === "unavailable" && problem === undefined)
     return { text: `The connection to the server failed (${errorText(error)}).`, canRepeat: true };
   const text = `${capital(errorText(error))}.`;
-  return code === "bad_parameter" ? final(text) : { text, canRepeat: true };
+  return code === "bad_parameter" || code === "not_found" ? final(text) : { text, canRepeat: true };
 }
 
 /** Only a keyspace with key history reports the start of its window. */
 export function keepsNoHistory(error: unknown): boolean {
   const { code, problem } = error instanceof HistoryError ? error.failure : {};
   return code === "compacted" && problem?.earliest === undefined;
+}
+
+/** Whether the request may succeed within moments, as after a failover, without any action of the user. */
+export function isTransient(error: unknown): boolean {
+  return error instanceof HistoryError && transientCodes.includes(error.failure.code);
 }
 
 /** Whether a failed page of an undo may have reverted keys (R24). */

@@ -10,6 +10,7 @@ import { filtersAround, filtersIn, historyHref, selectionOf, whyNoUndo } from ".
 import {
   noPages,
   type Progress,
+  pausesMs,
   revertedBy,
   runOf,
   runPages,
@@ -157,6 +158,7 @@ describe("an undo", () => {
     resolved: noon + 10,
     earliest: noon - 1,
     near_limit: false,
+    index_keys: 0,
     written: 0,
     in_doubt: 0,
     action: "undo-1",
@@ -208,6 +210,25 @@ describe("an undo", () => {
     });
     expect(runOf({ ...selection, since: "T" }, whole, "undo-2")?.selection.since).toBe("T");
     expect(runOf(selection, withPage(noPages, page({ counts: { changed: 1 } })), "undo-2")).toBeUndefined();
+  });
+
+  it("R139: repeats a page through an outage, and remembers that a response was lost", async () => {
+    const lost = new HistoryError({ code: "timeout", detail: "", outcome: "unknown" });
+    const run = async (outage: number): Promise<unknown[]> => {
+      const responses = [page({ cursor: "a", index_keys: 3 }), ...Array(outage).fill(lost), page({})];
+      const load = (): Promise<UndoPage> => {
+        const next: UndoPage | Error = responses.shift();
+        return next instanceof Error ? Promise.reject(next) : Promise.resolve(next);
+      };
+      const reports: Progress[] = [];
+      const report = (progress: Progress): unknown => reports.push(progress);
+      await runPages(noPages, load, new AbortController().signal, report, async () => {});
+      const { state, tally } = reports.at(-1) ?? expect.unreachable();
+      return [state, revertedBy(tally), tally.indexKeys, tally.hasLostResponse];
+    };
+    expect(await run(0)).toEqual(["done", 4, 3, false]);
+    expect(await run(pausesMs.length)).toEqual(["done", 4, 3, true]);
+    expect(await run(pausesMs.length + 1)).toEqual(["failed", 2, 3, true]);
   });
 
   it("counts the page in flight at a stop, and continues at its cursor after a stop or a failure", async () => {

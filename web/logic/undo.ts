@@ -4,12 +4,15 @@
  */
 import type { Selection, UndoneKey, UndoPage } from "../api/types.ts";
 import { exactTime } from "./format.ts";
+import { isTransient, mayHaveWritten } from "./history-errors.ts";
 
 export type Result = UndoneKey["result"];
 
 /** The keys that a tally keeps for each result. It counts all of them. */
 export const samplesMax = 10;
 export const skippedMax = 200;
+/** The pauses before the repeats of a page that has failed. They add up to about a minute. */
+export const pausesMs: readonly number[] = [250, 500, 1_000, 2_000, 4_000, 8_000, 15_000, 15_000, 15_000];
 
 export const skipReasons: Readonly<Partial<Record<Result, string>>> = {
   partial: "It changed during the undo, and other keys of its transaction were reverted.",
@@ -34,8 +37,12 @@ export interface Tally {
   readonly isNearLimit?: boolean;
   /** The keys that were reverted, including those that only a later page will count. */
   readonly written?: number;
+  /** A write has had no response, so only the counts of the finished run are exact. */
+  readonly hasLostResponse?: boolean;
+  /** The lists and index entries of collections, which `counts` omits. */
+  readonly indexKeys?: number;
   /** Absent before the first page. */
-  readonly last?: Pick<UndoPage, "until" | "resolved" | "cursor" | "in_doubt">;
+  readonly last?: Pick<UndoPage, "until" | "resolved" | "cursor">;
 }
 
 export const noPages: Tally = { counts: {}, samples: [], skipped: [] };
@@ -56,7 +63,7 @@ export interface UndoRequest {
 export function withPage(tally: Tally, page: UndoPage): Tally {
   const counts = { ...tally.counts };
   for (const [result, keys] of Object.entries(page.counts)) counts[result] = (counts[result] ?? 0) + keys;
-  const { first = tally.first, until, resolved, cursor, written = 0, in_doubt = 0 } = page;
+  const { first = tally.first, until, resolved, cursor, written = 0, in_doubt = 0, index_keys = 0 } = page;
   return {
     counts,
     samples: firstOfEach([...tally.samples, ...page.samples], samplesMax),
@@ -64,7 +71,9 @@ export function withPage(tally: Tally, page: UndoPage): Tally {
     first: first === undefined ? undefined : Math.min(first, tally.first ?? first),
     isNearLimit: tally.isNearLimit === true || page.near_limit,
     written: (tally.written ?? 0) + written,
-    last: { until, resolved, cursor, in_doubt },
+    hasLostResponse: tally.hasLostResponse === true || in_doubt > 0,
+    indexKeys: (tally.indexKeys ?? 0) + index_keys,
+    last: { until, resolved, cursor },
   };
 }
 
@@ -112,24 +121,30 @@ export type Progress = { readonly tally: Tally } & (
 );
 
 /**
- * Requests the pages after those of `from`, and reports after each. A stop takes effect between pages, so
- * that every write is counted. The tally of any report can be continued.
+ * Requests the pages after those of `from`, repeats one that the cluster cannot serve (R139), and reports
+ * after each. A stop takes effect between requests, so that every write is counted. The tally of any report
+ * can be continued.
  */
 export async function runPages(
   from: Tally,
   load: (cursor: string | undefined) => Promise<UndoPage>,
   stop: AbortSignal,
   report: (progress: Progress) => void,
+  pause: (ms: number) => Promise<void> = (ms) => new Promise((resume) => setTimeout(resume, ms)),
 ): Promise<void> {
-  for (let tally = from; ; ) {
+  for (let tally = from, failures = 0; ; ) {
     const cursor = tally.last?.cursor;
     if (cursor === null || stop.aborted)
       return report({ state: cursor === null ? "done" : "stopped", tally });
     report({ state: "running", tally });
     try {
       tally = withPage(tally, await load(cursor));
+      failures = 0;
     } catch (error) {
-      return report({ state: "failed", tally, error });
+      if (mayHaveWritten(error)) tally = { ...tally, hasLostResponse: true };
+      const pauseMs = pausesMs[failures++];
+      if (pauseMs === undefined || !isTransient(error)) return report({ state: "failed", tally, error });
+      if (!stop.aborted) await pause(pauseMs);
     }
   }
 }

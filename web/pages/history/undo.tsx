@@ -5,7 +5,7 @@
 import { defaultSeams, fromJson, textOf, utf8Of } from "#client/internal";
 import type { Selection, Tone, UndoneKey } from "../../api/types.ts";
 import { bytes, count, exactTime, plural } from "../../logic/format.ts";
-import { explain, mayHaveWritten } from "../../logic/history-errors.ts";
+import { explain } from "../../logic/history-errors.ts";
 import { visible } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { historyHref } from "../../logic/selection.ts";
@@ -94,7 +94,7 @@ export function Run({ href }: { readonly href: string }) {
   const { selection, run, tally, state } = job;
   const { keys } = totalsOf(tally);
   const writes = revertedBy(tally);
-  const isInDoubt = (job.state === "failed" && mayHaveWritten(job.error)) || (tally.last?.in_doubt ?? 0) > 0;
+  const isInDoubt = tally.hasLostResponse === true && state !== "done";
   const canResume =
     job.state === "failed" ? explain(job.error, selection.keyspace).canRepeat : state === "stopped";
   const hasWritten = writes > 0 || isInDoubt;
@@ -123,8 +123,7 @@ export function Run({ href }: { readonly href: string }) {
       {job.state === "failed" && <Explained error={job.error} keyspace={selection.keyspace} />}
       {(state === "failed" || state === "stopped") && (
         <Notice tone="warning">
-          <strong>The undo is incomplete.</strong> It has reverted {plural(writes, "key")}
-          {isInDoubt && ", and possibly more in a request that failed"}.
+          <strong>The undo is incomplete.</strong> {progressOf(writes, isInDoubt)}
           {canResume && " Continuing is safe, and reverts no key twice."}
         </Notice>
       )}
@@ -163,6 +162,12 @@ export function Run({ href }: { readonly href: string }) {
       </footer>
     </Card>
   );
+}
+
+function progressOf(writes: number, isInDoubt: boolean): string {
+  if (!isInDoubt) return `It has reverted ${plural(writes, "key")}.`;
+  const known = writes === 0 ? "may have reverted keys" : `has reverted at least ${plural(writes, "key")}`;
+  return `It ${known}; a request had no response.`;
 }
 
 function Selected({ selection }: { readonly selection: Selection }) {
@@ -225,6 +230,7 @@ function Results({ job: { selection, run, tally, state } }: { readonly job: Undo
           [remove, count(totals.deleted)],
           ["Already as before", count(totals.unchanged)],
           ["Skipped", count(totals.skipped)],
+          ...(tally.indexKeys ? [["Index keys, with their records", count(tally.indexKeys)] as const] : []),
         ]}
       />
       {hasLists && totals.skipped > 0 && (
