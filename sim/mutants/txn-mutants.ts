@@ -62,11 +62,14 @@ function dropping(machine: StateMachine, ...tags: readonly number[]): StateMachi
   );
 }
 
-/** Deletion of expired keys lags, and each attempt at it clears the expiry watermark. */
+/**
+ * Deletion of expired keys lags, and each attempt at it clears the expiry watermark. A read that meets a
+ * reappeared key raises the watermark again, so half of the raises are cleared at once as well.
+ */
 function clearsWatermarkEarly(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   return new AfterApply(dropping(machine, expireTag), (command, _result, tx) => {
-    if (commandTag(command) === noopTag) machine.clearWatermark(tx);
+    if (commandTag(command) === noopTag || machine.watermarkMs % 2 === 1) machine.clearWatermark(tx);
   });
 }
 
