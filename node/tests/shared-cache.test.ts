@@ -8,7 +8,7 @@ it("R135: every node and router finds and clears an owner's entries, also while 
   const processes = [cluster.front, cluster.startRouter(), ...cluster.nodes.values()];
   const caches = processes.map(({ services }) => new SharedCache("test", limits, services.cachePeers));
   const fetched = (cache: SharedCache, owner: string, name: string): string | undefined => {
-    cluster.wait<void>("the fetch", (done) => cache.fetch(owner, name, done));
+    cluster.wait<void>("the fetch", (done) => cache.load(owner, name, done));
     return cache.get(owner, name);
   };
   const clear = (owner: string): void => cluster.wait("the flush", (done) => caches[0]!.clear(owner, done));

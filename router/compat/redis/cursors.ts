@@ -37,7 +37,7 @@ export class Cursors {
       const text = this.#cache.get(owner, name);
       done(text === undefined ? undefined : positionIn(text));
     };
-    if (this.#cache.get(owner, name) === undefined) this.#cache.fetch(owner, name, finish);
+    if (this.#cache.get(owner, name) === undefined) this.#cache.load(owner, name, finish);
     else finish();
   }
 

@@ -37,7 +37,7 @@ it("rejects a pattern beyond its limit", () => {
   expect(() => readGlob(Buffer.alloc(patternBytesMax + 1, "*"))).toThrow("limited to 16384 bytes");
 });
 
-it.each(["KEYS PATTERN", "SCAN 0 MATCH PATTERN"])("R13: %s matches costly keys in slices", (command) => {
+it.each(["KEYS PATTERN", "SCAN 0 MATCH PATTERN"])("R136: %s matches costly keys in slices", (command) => {
   const wanted = Buffer.from(`${"a".repeat(3_999)}b`);
   const items = [...Array(9).fill({ key: Buffer.alloc(4_000, "a") }), { key: wanted }];
   const turns: (() => void)[] = [];

@@ -71,7 +71,7 @@ export class Scripts {
     if (name === "EVALSHA" || name === "EVALSHA_RO") {
       const sha = shaIn(args[1]);
       if (sha === "" || this.#cache.get(owner, sha) !== undefined) return undefined;
-      return (done) => this.#cache.fetch(owner, sha, () => done());
+      return (done) => this.#cache.load(owner, sha, () => done());
     }
     const subcommand = name === "SCRIPT" ? nameOf(args[1]) : "";
     if (subcommand === "EXISTS") return this.#lookupOfExists(owner, args.slice(2).map(shaIn));

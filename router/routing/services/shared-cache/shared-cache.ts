@@ -69,7 +69,7 @@ export class SharedCache {
   }
 
   /** Copies an entry into this process, if another one has it. */
-  fetch(owner: string, name: string, done: () => void): void {
+  load(owner: string, name: string, done: () => void): void {
     const take = ([entry]: CacheResponse["entries"]): boolean => {
       if (entry !== undefined) this.set(owner, name, entry[1]);
       return entry !== undefined;
