@@ -28,7 +28,9 @@ export function* runUndo(client: StoreClient, context: PastContext): Procedure<U
   const range = { start, end: prefixEnd(start) ?? noBytes };
   const request = { ...selection, keyspace, range, isDryRun: false, attribution: { by: "operator", action } };
   // Small pages end within the versions of a key (R139).
-  const budget = pickOne(random, [undefined, { listings: 2, versions: 3 }, { listings: 4, versions: 8 }]);
+  const budget = random.chance(0.6)
+    ? { listings: 2 + random.below(3), versions: 3 + random.below(6) }
+    : undefined;
   const results: [string, string][] = [];
   let { untilMicros } = selection;
   let rest: UndoIntent["rest"];
