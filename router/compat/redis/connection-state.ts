@@ -120,7 +120,7 @@ export class RedisConnectionState {
   #inFlight = 0;
   /** A command on an entire database is in flight. */
   #isExclusive = false;
-  /** The last command waits for its account, or for the script caches of other processes. Later ones must not overtake it. */
+  /** The last command waits for its account, or for other processes. Later ones must not overtake it. */
   #isWaiting = false;
   /** The account of the data command that was started last. */
   #account: Account | undefined;

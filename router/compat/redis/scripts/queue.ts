@@ -379,7 +379,7 @@ export class ScriptQueue {
   }
 }
 
-/** The present, but after the read of the view: `TIME` must not go back from one node's script to the next. */
+/** The present, but after the read of the view: `TIME` must not go back between the scripts of a key. */
 function timeAfter({ readMicros }: View, clock: Clock): number {
   const wallMicros = clock.wallMicros();
   return readMicros >= wallMicros && readMicros < wallMicros + skewMicrosMax ? readMicros + 1 : wallMicros;
