@@ -25,10 +25,22 @@ const lua = new Lua(readFileSync(new URL(LuaWasmModule.defaultWasmPath())));
 beforeEach((context) => context.skip(redisServerPath === undefined, "redis-server is not installed"));
 afterAll(() => scope.end());
 
-/** Ends the random calls that loop 2^31 times. A busy machine only makes it skip a few comparisons. */
-const randomCallMsMax = 40;
+/** These can loop 2^31 times, so they get little time. A busy machine only skips a few comparisons. */
+const looping = /string.rep|table.insert/;
+const loopMsMax = 20;
 const context = createContext();
 const callRun = new Script("run()");
+
+function limitTime(run: () => void, timeout: number): boolean {
+  context["run"] = run;
+  try {
+    callRun.runInContext(context, { timeout });
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ERR_SCRIPT_EXECUTION_TIMEOUT") return false;
+    throw error;
+  }
+}
 
 /** Prints values exactly, also the order of a table's keys. */
 const show = `local function show(depth, ...)
@@ -58,7 +70,7 @@ return shown`;
 /** The reply in RESP, and then that of a `GET` of the script's key. */
 type Result = string;
 
-function runInEngine(source: string, protocol: 2 | 3, timeout = 20_000): Result | "aborted" {
+function runInEngine(source: string, protocol: 2 | 3, timeout?: number): Result | "aborted" {
   const sha = createHash("sha1").update(source, "latin1").digest("hex");
   const denials = { read: undefined, write: undefined };
   const batch = {
@@ -69,17 +81,13 @@ function runInEngine(source: string, protocol: 2 | 3, timeout = 20_000): Result 
     valueBytesMax: 2 ** 20,
   };
   const { results, commits, missingKey } = evaluateBatch(lua, batch, (run) => {
-    context["run"] = run;
-    try {
-      callRun.runInContext(context, { timeout });
-      return true;
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === "ERR_SCRIPT_EXECUTION_TIMEOUT") return false;
-      throw error;
-    }
+    if (timeout !== undefined) return limitTime(run, timeout);
+    run();
+    return true;
   });
   const [result] = results;
   if (result?.kind !== "done") {
+    // A crash of the engine is a bug, although it writes nothing.
     expect(result?.error ?? missingKey, source).not.toMatch(/the engine/);
     expect(commits, source).toEqual([]);
     return "aborted";
@@ -94,17 +102,23 @@ function runInEngine(source: string, protocol: 2 | 3, timeout = 20_000): Result 
     .join("");
 }
 
-/** @returns undefined if Redis has crashed or hangs */
-function runInRedis(source: string, protocol: 2 | 3): Promise<Result | undefined> {
+/** @returns the result of each script, or undefined for one at which Redis crashes or hangs */
+async function runInRedis(sources: readonly string[], protocol: 2 | 3): Promise<(Result | undefined)[]> {
   const silently = (...words: string[]): string[][] => [["CLIENT", "REPLY", "SKIP"], words];
-  const changesSettings = /cjson\.\w+_|collectgarbage/.test(source);
-  return redis.send(
-    ...silently("HELLO", `${protocol}`),
+  const commands = sources.flatMap((source) => [
     ...silently("DEL", "k"),
     ["EVAL", source, "1", "k"],
     ["GET", "k"],
-    ...(changesSettings ? silently("SCRIPT", "FLUSH", "SYNC") : []),
-  );
+    ["PING"],
+    // Redis keeps these settings.
+    ...(/cjson\.\w+_|collectgarbage/.test(source) ? silently("SCRIPT", "FLUSH", "SYNC") : []),
+  ]);
+  const text = await redis.send([...silently("HELLO", `${protocol}`), ...commands]);
+  if (text !== undefined) return text.split("+PONG\r\n").slice(0, -1);
+  if (sources.length === 1) return [undefined];
+  const results: (Result | undefined)[] = [];
+  for (const source of sources) results.push(...(await runInRedis([source], protocol)));
+  return results;
 }
 
 /** Removes what differs between versions of Redis, or between its runs. */
@@ -127,19 +141,33 @@ function areClose(one: Result, other: Result): boolean {
 }
 
 async function expectSame(source: string, protocol: 2 | 3 = 2): Promise<void> {
-  const expected = normalise(await runInRedis(source, protocol));
-  expect.soft(normalise(runInEngine(source, protocol)), source.replace(show, "")).toBe(expected);
+  const [expected] = await runInRedis([source], protocol);
+  const actual = runInEngine(source, protocol, 20_000);
+  expect.soft(normalise(actual), source.replace(show, "")).toBe(normalise(expected));
 }
 
-/** @returns whether both have given a result */
-async function expectSameOrAborted(source: string, path = "", protocol: 2 | 3 = 2): Promise<boolean> {
+/** @returns for how many scripts both have given a result */
+async function expectSameOrAborted(
+  sources: readonly string[],
+  path = "",
+  protocol: 2 | 3 = 2,
+): Promise<number> {
   // The engine runs first, so that Redis is spared the calls that need gigabytes or minutes.
-  const actual = normalise(runInEngine(source, protocol, path === "" ? undefined : randomCallMsMax));
-  const expected = actual === "aborted" ? undefined : normalise(await runInRedis(source, protocol));
-  if (actual === undefined || expected === undefined) return false;
-  if (actual !== expected && !(inexact.test(path) && areClose(actual, expected)))
-    expect.soft(actual, source.replace(show, "")).toBe(expected);
-  return true;
+  const timeout = looping.test(path) ? loopMsMax : undefined;
+  const runs = sources
+    .map((source) => ({ source, actual: normalise(runInEngine(source, protocol, timeout)) ?? "" }))
+    .filter(({ actual }) => actual !== "aborted");
+  const results = await runInRedis(
+    runs.map(({ source }) => source),
+    protocol,
+  );
+  expect(results).toHaveLength(runs.length);
+  for (const [i, { source, actual }] of runs.entries()) {
+    const expected = normalise(results[i]) ?? actual;
+    if (actual !== expected && !(inexact.test(path) && areClose(actual, expected)))
+      expect.soft(actual, source.replace(show, "")).toBe(expected);
+  }
+  return results.filter((result) => result !== undefined).length;
 }
 
 /** These end the script. */
@@ -147,22 +175,23 @@ const unsupported = ["string.dump", "redis.acl_check_cmd"];
 
 async function compareCalls(seed: number, callsPerFunction: number): Promise<void> {
   const calls = new Calls(seededRandom(seed));
-  const uncompared = new Set(functions.keys());
+  const many = (factor: number, sourceOf: () => string): string[] =>
+    Array.from({ length: factor * callsPerFunction }, sourceOf);
   for (const path of functions.keys()) {
     // These have a language of their own, or many cases.
     const factor = /format|struct|msgpack|cjson.encode$|tonumber/.test(path) ? 8 : 1;
-    for (let i = 0; i < factor * callsPerFunction; i++) {
-      // The size of the heap differs also between runs of Redis.
-      const call = path === "gcinfo" ? `type(${calls.of(path)})` : calls.of(path);
-      if (await expectSameOrAborted(scriptOf(`return ${call}`), path)) uncompared.delete(path);
-    }
+    // The size of the heap differs also between runs of Redis.
+    const call = (): string => (path === "gcinfo" ? `type(${calls.of(path)})` : calls.of(path));
+    const sources = many(factor, () => scriptOf(`return ${call()}`));
+    const compared = await expectSameOrAborted(sources, path);
+    if (!unsupported.includes(path) && !looping.test(path) && sources.length >= 10)
+      expect.soft(compared, path).toBeGreaterThan(sources.length / 5);
   }
-  for (let i = 0; i < 10 * callsPerFunction; i++) {
-    await expectSameOrAborted(scriptOf(`return ${calls.operation()}`), "operation");
-    await expectSameOrAborted(`return ${calls.result()}`, "result", i % 2 === 0 ? 2 : 3);
+  await expectSameOrAborted(many(10, () => scriptOf(`return ${calls.operation()}`)));
+  for (const protocol of [2, 3] as const) {
+    const sources = many(5, () => `return ${calls.result()}`);
+    expect(await expectSameOrAborted(sources, "", protocol)).toBe(sources.length);
   }
-  if (callsPerFunction >= 20)
-    expect([...uncompared].filter((path) => !unsupported.includes(path))).toEqual([]);
 }
 
 function nested(source: string, depth: number): string {
@@ -181,7 +210,7 @@ describe("R134: a script has the result of a 64-bit Redis, or writes nothing", (
       return ' ' .. table.concat(names, ' ') .. ' '`;
     // Only some versions of Redis have these. The engine has the last.
     const optional = /^(__redis__|[gs]etfenv|newproxy|os\.|cjson.decode_array_with_array_mt)/;
-    for (const result of [runInEngine(list, 2), await runInRedis(list, 2)]) {
+    for (const result of [runInEngine(list, 2), ...(await runInRedis([list], 2))]) {
       const names = result?.split(" ").slice(1, -1) ?? [];
       expect(names.filter((name) => !optional.test(name)).sort()).toEqual([...functions.keys()].sort());
     }
@@ -196,7 +225,7 @@ describe("R134: a script has the result of a 64-bit Redis, or writes nothing", (
   it("each construct nests deeply with the same result, and past its limit", async () => {
     for (const { source, depth, limit } of Object.values(nestings)) {
       await expectSame(nested(source, depth));
-      await expectSameOrAborted(nested(source, limit + 1));
+      await expectSameOrAborted([nested(source, limit + 1)]);
     }
   });
 
@@ -207,15 +236,15 @@ describe("R134: a script has the result of a 64-bit Redis, or writes nothing", (
     const random = seededRandom(seed);
     for (const { source, depth, limit } of Object.values(nestings)) {
       await expectSame(nested(source, 1 + random.below(depth)));
-      await expectSameOrAborted(nested(source, limit - 10 + random.below(14)));
-      await expectSameOrAborted(nested(source, limit + random.below(10 * limit)));
+      const depths = [limit - 10 + random.below(14), limit + random.below(10 * limit)];
+      await expectSameOrAborted(depths.map((one) => nested(source, one)));
     }
   });
 
   it("a script that crashes Redis ends in the engine", { tags: ["slow"] }, async () => {
     const source = nested(nestings["patterns"]?.source ?? "", 1_000_000);
     expect(runInEngine(source, 2)).toBe("aborted");
-    expect(await runInRedis(source, 2)).toBeUndefined();
+    expect(await runInRedis([source], 2)).toEqual([undefined]);
     await expectSame("return 1");
   });
 });

@@ -25,7 +25,7 @@ export class RedisServer {
   }
 
   /** @returns the bytes of all replies in Latin-1, or undefined if the server has crashed or hangs */
-  async send(...commands: readonly (readonly string[])[]): Promise<string | undefined> {
+  async send(commands: readonly (readonly string[])[]): Promise<string | undefined> {
     this.#running ??= await this.#start();
     const { socket } = this.#running;
     const encode = (words: readonly string[]): string =>
