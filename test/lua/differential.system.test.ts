@@ -128,6 +128,7 @@ function normalise(result: Result | undefined): Result | undefined {
     .replace(/: 0x[\da-f]+/g, "")
     .replace("Invalid debug level", "Invalid log level")
     .replace(" (log level)", "")
+    .replace(/#\d to '(atan2|f?mod|ldexp|pow)' \(.*?\)/, "of $1, which each compiler checks in its own order")
     .replace("set_repl() requires two arguments", "set_repl() requires one argument");
 }
 

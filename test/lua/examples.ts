@@ -21,6 +21,7 @@ export const ordinaryCalls: readonly string[] = [
   "redis.error_reply('OUT_OF_STOCK item 7'), redis.error_reply('lower case'), redis.error_reply('one')",
   "pcall(function() return missing end)",
   "pcall(redis.sha1hex)",
+  "math.frexp(math.huge)",
   "pcall(error, {err = 'MINE x'})",
   "xpcall(function() redis.call('INCRBY', KEYS[1], 'x') end, function(e) return e.err end)",
   "pcall(error, 'x', 4), pcall(error, 'x', 6), pcall(error, 'x', 7)",

@@ -133,6 +133,11 @@ describe("R128: a script", () => {
     ["Unknown Redis command", "pcall(redis.pcall, 'HSET', 'h', 'f', 1)"],
     ["beyond 64 bits", "pcall(cmsgpack.pack, {1e20})"],
     ["keys of 2\\^31", "pcall(cjson.encode, {{[2^40] = 1}, {[3] = 1}})"],
+    [
+      "arguments",
+      "local s = ('x'):rep(2^20) local t = {} for i = 1, 65 do t[i] = s end redis.pcall(unpack(t))",
+    ],
+    ["format of struct", "pcall(struct.size, ('x'):rep(1e5))"],
     ["string.dump", "pcall(string.dump, function() end)"],
   ])("writes nothing beyond the limit of %s: %s", (cause, source) => {
     const keys = ["a", "b", "1", "2", "3", "4", "5"].map((name) => key(name));

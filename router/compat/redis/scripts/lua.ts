@@ -77,6 +77,8 @@ export class Lua {
 
   /** Redis's `pcall` returns the field `err` in place of an error that is a table. */
   #protectedCall(frame: Frame, original: () => number): number {
+    // Without an argument, Redis calls the status that it has pushed.
+    if (frame.size === 0) frame.push(true);
     const count = original();
     if (frame.heap.isTrue(frame.slot(1)) || frame.type(2) !== "table") return count;
     frame.pushResult(this.#errOf, 2);

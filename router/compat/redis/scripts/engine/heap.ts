@@ -18,6 +18,9 @@ const string = { length: 12, bytes: 16 };
 const table = { isReadOnly: 8, log2Nodes: 12, metatable: 16, array: 20, nodes: 24, arrayLength: 36 };
 const node = { key: 16, bytes: 32 };
 
+/** No name that the host looks up is longer. Many tables can share one huge key. */
+const nameBytesMax = 32;
+
 export class Heap {
   readonly bytes: Buffer;
   readonly #view: DataView;
@@ -55,13 +58,13 @@ export class Heap {
   /** The bytes of a string, as Latin-1. */
   text(slot: Slot): string {
     const start = this.word(slot) + string.bytes;
-    return this.bytes.toString("latin1", start, start + this.word(this.word(slot) + string.length));
+    return this.bytes.toString("latin1", start, start + this.#length(slot));
   }
 
   /** The bytes of a string, without a copy. */
   view(slot: Slot): Buffer {
     const start = this.word(slot) + string.bytes;
-    return this.bytes.subarray(start, start + this.word(this.word(slot) + string.length));
+    return this.bytes.subarray(start, start + this.#length(slot));
   }
 
   /** @param word - a boolean as 0 or 1, or the address of an object */
@@ -99,13 +102,14 @@ export class Heap {
     }
   }
 
-  /** A table's entries whose keys are strings or numbers. */
+  /** A table's entries whose keys are numbers, or strings of up to `nameBytesMax`. */
   fields(slot: Slot): ReadonlyMap<string | number, Slot> {
     const fields = new Map<string | number, Slot>();
     this.forEach(slot, (value, key, index) => {
       if (key === undefined) fields.set(index, value);
       else if (this.type(key) === "number") fields.set(this.number(key), value);
-      else if (this.type(key) === "string") fields.set(this.text(key), value);
+      else if (this.type(key) === "string" && this.#length(key) <= nameBytesMax)
+        fields.set(this.text(key), value);
     });
     return fields;
   }
@@ -116,5 +120,9 @@ export class Heap {
     const field = this.fields(this.word(slot) + table.metatable).get(name);
     invariant(field !== undefined, `the metatable has ${name}`);
     return field;
+  }
+
+  #length(slot: Slot): number {
+    return this.word(this.word(slot) + string.length);
   }
 }

@@ -94,22 +94,26 @@ const radixes: Readonly<Record<string, number>> = { d: 10, i: 10, u: 10, o: 8, x
 
 /** Turns each integer that the engine would print wrongly into a string, and its directive into `%s`. */
 function format(frame: Frame, original: () => number): number {
-  const template = frame.text(1);
+  const template = frame.text(1) ?? "";
   let index = 1;
-  const rewritten = template?.replace(directives, (directive, flags = "", width, precision, letter = "") => {
-    if (directive === "%%") return directive;
+  let rewritten = "";
+  let end = 0;
+  for (const match of template.matchAll(directives)) {
+    const [directive, flags = "", width = "0", precision, letter = ""] = match;
+    if (directive === "%%") continue;
     index++;
     const number = letter === "c" || Object.hasOwn(radixes, letter) ? frame.number(index) : undefined;
-    if (number === undefined || (number >= 0 && fitsInt(number))) return directive;
+    if (number === undefined || (number >= 0 && fitsInt(number))) continue;
     if (letter === "c") {
       narrow(frame, index, () => 0);
-      return directive;
+      continue;
     }
     const digitsMin = precision === undefined ? undefined : Number(precision);
-    frame.set(index, printInteger(number, { flags, width: Number(width ?? 0), digitsMin, letter }));
-    return "%s";
-  });
-  if (rewritten !== undefined && rewritten !== template) frame.set(1, rewritten);
+    frame.set(index, printInteger(number, { flags, width: Number(width), digitsMin, letter }));
+    rewritten += `${template.slice(end, match.index)}%s`;
+    end = match.index + directive.length;
+  }
+  if (end > 0) frame.set(1, rewritten + template.slice(end));
   return original();
 }
 

@@ -1,8 +1,8 @@
 /** The functions of the global `redis`. The engine's own differ from Redis's in digits and errors. @module */
 import { createHash } from "node:crypto";
 import { redisVersion } from "../../client-commands.ts";
-import { bytesOfText, type PlainReply } from "../batch.ts";
-import { unsupported } from "./abort.ts";
+import { bytesOfText, type PlainReply, scriptLimits } from "../batch.ts";
+import { Abort, unsupported } from "./abort.ts";
 import { beforeNul, textOfNumber } from "./c-values.ts";
 import type { Frame, Library } from "./frame.ts";
 import type { Property } from "./machine.ts";
@@ -80,9 +80,14 @@ function isIntegerUpTo(max: number, number: number): boolean {
 function pushExecuted(frame: Frame, execute: (args: readonly Buffer[]) => PlainReply): boolean {
   const { heap, size } = frame;
   const args: Buffer[] = [];
+  let bytes = 0;
   for (let index = 1; index <= size; index++) {
     const slot = frame.slot(index);
     const type = heap.type(slot);
+    // One string can be many arguments, and each is copied.
+    bytes += type === "string" ? heap.view(slot).length : 0;
+    if (bytes > scriptLimits.memoryBytesMax)
+      throw new Abort(`the arguments of a command exceed ${scriptLimits.memoryBytesMax} bytes`);
     if (type === "string") args.push(Buffer.from(heap.view(slot)));
     else if (type === "number")
       args.push(bytesOfText(textOfNumber(heap.number(slot), heap.isNegative(slot))));

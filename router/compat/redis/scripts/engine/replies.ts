@@ -52,6 +52,8 @@ export class ReplyReader {
   readonly #heap: Heap;
   /** Each element counts 16 bytes, because it becomes an object. */
   #bytes = 0;
+  /** The fields of each table, which can occur many times in a reply. */
+  readonly #tables = new Map<number, ReadonlyMap<string | number, Slot>>();
 
   constructor(heap: Heap) {
     this.#heap = heap;
@@ -72,7 +74,9 @@ export class ReplyReader {
   #table(slot: Slot, depth: number): PlainReply {
     if (depth > scriptLimits.replyDepthMax)
       throw new Abort(`the script's reply has more than ${scriptLimits.replyDepthMax} levels`);
-    const fields = this.#heap.fields(slot);
+    const address = this.#heap.word(slot);
+    const fields = this.#tables.get(address) ?? this.#heap.fields(slot);
+    this.#tables.set(address, fields);
     const special = this.#special(fields, depth);
     if (special !== undefined) return special;
     const items: PlainReply[] = [];

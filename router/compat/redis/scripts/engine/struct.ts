@@ -15,6 +15,9 @@ interface Field {
   readonly isBigEndian: boolean;
 }
 
+/** Each option becomes an object. */
+const formatBytesMax = 65_536;
+
 const options = /([ciI!])(\d+)|./gs;
 const integerLetters = "bBhHiIlLT";
 const sizes: Readonly<Record<string, number>> = {
@@ -38,6 +41,7 @@ function takeFormat(frame: Frame): Field[] {
   const format = frame.text(1);
   const fields: Field[] = [];
   if (format === undefined) return fields;
+  if (format.length > formatBytesMax) throw unsupported(`a format of struct beyond ${formatBytesMax} bytes`);
   let alignmentMax = 1;
   let isBigEndian = false;
   const rewritten = beforeNul(format).replace(options, (option, letter = option, digits = undefined) => {
