@@ -113,7 +113,9 @@ export class Calls {
     const [required = "", optional = ""] = (functions.get(path) ?? "").split("|");
     const kinds = [...(required + optional.slice(0, this.#random.below(optional.length + 1)))];
     if (this.#random.chance(0.03)) kinds.pop();
-    const args = kinds.map((kind) => this.#argument(this.#random.chance(0.04) ? "v" : kind));
+    // A table as a key would make the order of keys depend on addresses.
+    const wrongShare = path === "rawset" ? 0 : 0.04;
+    const args = kinds.map((kind) => this.#argument(this.#random.chance(wrongShare) ? "v" : kind));
     const [library, name] = path.split(".");
     const all = args.join(", ");
     const forms = [`${path}(${all})`, `_G.${path}(${all})`, `loadstring('return ${path}(...)')(${all})`];

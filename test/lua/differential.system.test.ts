@@ -185,8 +185,9 @@ async function compareCalls(seed: number, callsPerFunction: number): Promise<voi
     const call = (): string => (path === "gcinfo" ? `type(${calls.of(path)})` : calls.of(path));
     const sources = many(factor, () => scriptOf(`return ${call()}`));
     const compared = await expectSameOrAborted(sources, path);
+    // A handler of `xpcall` that fails is called again, until the limit of depth.
     if (!unsupported.includes(path) && !looping.test(path) && sources.length >= 10)
-      expect.soft(compared, path).toBeGreaterThan(sources.length / 5);
+      expect.soft(compared, path).toBeGreaterThan(path === "xpcall" ? 0 : sources.length / 5);
   }
   await expectSameOrAborted(many(10, () => scriptOf(`return ${calls.operation()}`)));
   for (const protocol of [2, 3] as const) {

@@ -22,6 +22,7 @@ export const ordinaryCalls: readonly string[] = [
   "pcall(function() return missing end)",
   "pcall(redis.sha1hex)",
   "math.frexp(math.huge)",
+  "tonumber('0x'), tonumber('0x', 16), tonumber('0x0'), tonumber('0x', 36)",
   "pcall(error, {err = 'MINE x'})",
   "xpcall(function() redis.call('INCRBY', KEYS[1], 'x') end, function(e) return e.err end)",
   "pcall(error, 'x', 4), pcall(error, 'x', 6), pcall(error, 'x', 7)",

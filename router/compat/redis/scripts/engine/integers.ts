@@ -1,6 +1,6 @@
 /** Gives the integers of Lua's standard libraries the 64 bits that they have in Redis (R134). @module */
 import { unsupported } from "./abort.ts";
-import { fitsInt, intOf, longOf, parseUnsignedLong, unsignedLongOf } from "./c-values.ts";
+import { beforeNul, fitsInt, intOf, longOf, parseUnsignedLong, unsignedLongOf } from "./c-values.ts";
 import type { Frame, Library } from "./frame.ts";
 import { offsets } from "./machine.ts";
 
@@ -80,12 +80,14 @@ export function narrow(frame: Frame, index: number, how: Narrowing = intOf): voi
 }
 
 function toNumber(frame: Frame, original: () => number): number {
-  if (frame.size < 2) return original();
   narrow(frame, 2);
   const base = Math.trunc(frame.number(2) ?? 10);
   original();
-  if (base !== 10 && frame.type(frame.size) === "number")
-    frame.set(frame.size, Number(parseUnsignedLong(frame.text(1) ?? "", base)));
+  if (frame.type(frame.size) !== "number") return 1;
+  // The engine's C library takes a prefix without digits for 0.
+  const isPrefix = frame.number(frame.size) === 0 && /x\s*$/i.test(beforeNul(frame.text(1) ?? ""));
+  if (isPrefix) frame.push(undefined);
+  else if (base !== 10) frame.set(frame.size, Number(parseUnsignedLong(frame.text(1) ?? "", base)));
   return 1;
 }
 

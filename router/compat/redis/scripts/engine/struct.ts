@@ -87,6 +87,8 @@ function pack(frame: Frame, original: () => number): number {
 
 function unpack(frame: Frame, original: () => number): number {
   const fields = takeFormat(frame);
+  const order = fields.map(({ letter, size }) => (letter === "c" && size === 0 ? "0" : letter)).join("");
+  if (/[fd]0/.test(order.replaceAll("x", ""))) throw unsupported("a float before the option c0");
   let at = Math.trunc(frame.number(3) ?? 1) - 1;
   const count = original();
   const data = frame.heap.view(frame.slot(2));
