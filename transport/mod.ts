@@ -4,6 +4,7 @@
  * @module
  */
 
+export { firstClusterId, recoveredClusterId, supersedes } from "./mesh/cluster-ids.ts";
 export { JoinExchange, type JoinResponse } from "./mesh/join.ts";
 export { type TransportLimits, windowsFor } from "./mesh/limits.ts";
 export type { LineageCheck, SyncPoint } from "./mesh/lineage.ts";

@@ -529,6 +529,8 @@ class CallState {
   #inDoubt = false;
   /** No attempt so far has had any effect, so the ID may still be replaced. */
   #isIdUnused: boolean;
+  /** The message of an address that leads to another cluster. It explains why the others are down (R137). */
+  #misdirection: string | undefined;
 
   constructor(request: Request, endpoints: Endpoints, id = "", sequence = 0, ending = "") {
     this.request = request;
@@ -547,6 +549,7 @@ class CallState {
   note(failure: Failure, url: string, ms: number): void {
     this.#attempts.push({ url, code: failure.label, ms: Math.round(ms) });
     if (failure.outcome === "unknown") this.#inDoubt = true;
+    if (failure.code === "misdirected") this.#misdirection = failure.detail;
     // An ID is replaced at most once.
     if (this.#inDoubt || failure.isPartial || this.rejectsId(failure.code)) this.#isIdUnused = false;
   }
@@ -570,7 +573,8 @@ class CallState {
     const mayBeUsed = idempotencyKey && (last.status === 429 || last.problem?.attempt_outcome);
     const outcome = (this.#inDoubt && !isSettled) || mayBeUsed ? "unknown" : last.outcome;
     const isWrite = once || (method === "POST" ? path.startsWith("/v1/admin/") : method !== "GET");
-    return new KvorumError(last.code, `${method} ${path}: ${last.detail}${this.#attemptSummary()}`, {
+    const detail = (last.status >= 500 && this.#misdirection) || last.detail;
+    return new KvorumError(last.code, `${method} ${path}: ${detail}${this.#attemptSummary()}`, {
       ...last,
       attempts: this.#attempts,
       outcome: isWrite ? outcome : undefined,

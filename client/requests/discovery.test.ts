@@ -23,10 +23,10 @@ function following(members: string[], options: KvorumOptions = {}) {
     const override = cluster.overrides[server];
     if (override) return override;
     const headers = { "kvorum-served-by": server, "kvorum-cluster": cluster.id };
-    const isMeant =
-      (sent.get("kvorum-cluster") ?? cluster.id) === cluster.id &&
-      sent.get("kvorum-masked-token")?.startsWith(`${cluster.process}.`) !== false;
-    if (!isMeant) return { ...problem(421, "misdirected", { retryable: true }), headers };
+    // The id of a recovered cluster starts with that of its source.
+    if (!cluster.id.startsWith(sent.get("kvorum-cluster") ?? "")) return misdirected(cluster.id);
+    if (sent.get("kvorum-masked-token")?.startsWith(`${cluster.process}.`) === false)
+      return { ...problem(421, "misdirected", { retryable: true }), headers };
     const pad = `${cluster.process}.${f.received.length}.${"ff".repeat(Number(sent.get("kvorum-pad")))}`;
     if (what === "GET /readyz") return { headers: { ...headers, "kvorum-pad": pad } };
     if (what !== "GET /v1/addresses") return { headers, body: { revision: 1 } };
@@ -50,6 +50,8 @@ function following(members: string[], options: KvorumOptions = {}) {
 }
 
 const refused = { fails: "ECONNREFUSED" };
+const misdirected = (id: string): Behaviour =>
+  problem(421, "misdirected", { retryable: true, detail: `this is ${id}` });
 const probed = (name: string, id: string): Behaviour => ({
   headers: { "kvorum-served-by": name, "kvorum-cluster": id, "kvorum-pad": "b.1." },
 });
@@ -78,7 +80,7 @@ it("prefers the nodes to the given address, and falls back to it", async () => {
 });
 
 it.each<[string, Behaviour]>([
-  ["a node of another cluster", probed("n1", "theirs")],
+  ["a node of another cluster", misdirected("theirs")],
   ["another node", probed("n9", "ours")],
   ["a node of 0.10.0", { headers: { "kvorum-served-by": "n1", "kvorum-cluster": "ours" } }],
   ["another program", { body: "ok" }],
@@ -93,11 +95,7 @@ it.each<[string, Behaviour]>([
 });
 
 const strangers: [string, Behaviour, string][] = [
-  [
-    "another cluster",
-    { ...problem(421, "misdirected"), headers: { "kvorum-cluster": "theirs" } },
-    "not_applied",
-  ],
+  ["another cluster", misdirected("theirs"), "not_applied"],
   ["a server of 0.10.0", problem(401, "unauthenticated"), "not_applied"],
   ["a program that has no such page", { status: 404 }, "not_applied"],
   ["a program that always fails", { status: 500 }, "unknown"],
@@ -117,12 +115,13 @@ it.each(strangers)("R123, R137: leaves an address that %s takes while it is idle
 
 it.each(strangers)(
   "R24: without retries, a write to %s fails with a true outcome",
-  async (_, behaviour, outcome) => {
+  async (name, behaviour, outcome) => {
+    const code = name === "another cluster" ? "misdirected" : "unavailable";
     const { f, cluster, callAfter } = following(["n1"], { retry: false });
     await callAfter(0);
     await callAfter(0);
     cluster.overrides = { n1: behaviour };
-    expect(await f.settle(f.kv.put("a", 1))).toMatchObject({ code: "unavailable", retryable: true, outcome });
+    expect(await f.settle(f.kv.put("a", 1))).toMatchObject({ code, retryable: true, outcome });
   },
 );
 
@@ -154,19 +153,36 @@ it("recovers after all nodes were down together, although its given address stay
 });
 
 it.each(["http://lb", "http://n1,http://n2"])(
-  "follows %s to a cluster that has replaced its own",
+  "R137: through %s, follows a recovery, and then names only the recovered cluster",
   async (urls) => {
     const { f, cluster, callAfter } = following(["n1", "n2"], { urls });
     await callAfter(0);
     await callAfter(0);
-    cluster.id = "recovered";
+    cluster.id = "ours, recovered";
     cluster.process = "b";
     await callAfter(0);
-    await callAfter(1_000);
+    await callAfter(10_000);
     expect(await callAfter(0)).toBe("n1");
-    expect(f.received.at(-1)?.headers.get("kvorum-cluster")).toBe("recovered");
+    expect(f.received.at(-1)?.headers.get("kvorum-cluster")).toBe(cluster.id);
   },
 );
+
+it.each([
+  ["http://lb", { n1: refused, n2: refused }],
+  ["http://n1,http://n2", {}],
+])("R137: never follows %s to another cluster, and reports that", async (urls, overrides) => {
+  const { f, cluster, callAfter } = following(["n1", "n2"], { urls });
+  await callAfter(0);
+  await callAfter(0);
+  Object.assign(cluster, { id: "theirs", process: "b", overrides });
+  for (let i = 0; i < 3; i++) {
+    const message = expect.stringContaining("this is theirs");
+    expect(await f.settle(f.kv.put("a", 1))).toMatchObject({ message, outcome: "not_applied" });
+  }
+  expect(f.warnings).toContainEqual(expect.stringContaining("discovery: this is theirs"));
+  Object.assign(cluster, { id: "ours", overrides: {} });
+  await callAfter(0);
+});
 
 it("R137: stays in its cluster while one of its nodes responds, wherever the given address leads", async () => {
   const { f, cluster, callAfter } = following(["n1"]);
@@ -174,7 +190,7 @@ it("R137: stays in its cluster while one of its nodes responds, wherever the giv
   const headers = { "kvorum-served-by": "n1", "kvorum-cluster": "ours", "kvorum-pad": "a.1." };
   cluster.overrides = {
     n1: { ...problem(503, "unavailable"), headers },
-    lb: { ...problem(421, "misdirected", { retryable: true }), headers: { "kvorum-cluster": "theirs" } },
+    lb: misdirected("theirs"),
   };
   f.received.length = 0;
   expect(await f.settle(f.kv.put("a", 1))).toBeInstanceOf(Error);

@@ -3,6 +3,7 @@ import { toHex } from "../base/hex.ts";
 import { getOrCreate } from "../base/maps.ts";
 import type { Seams } from "../base/seams.ts";
 import { keepInRequest } from "../base/sharing.ts";
+import { failureOfResponse } from "./failure.ts";
 import { type HttpInit, type HttpResponse, jsonOf, type Reply, withToken } from "./transport/http.ts";
 
 /** An attempt asks for the cluster's addresses if the last request for them is this old. */
@@ -23,6 +24,8 @@ export interface LearntNode {
   readonly url: string;
   /** Whether a probe has found it ready since its last failure. Undefined until one has found it at all. */
   isUp?: boolean;
+  /** The message of the other cluster that the last probe has found at its address. */
+  rejection?: string | undefined;
   /** The `Kvorum-Masked-Token` of each token for the node's process; undefined if the probe has failed. */
   readonly masked: Map<string, Promise<string | undefined>>;
 }
@@ -109,8 +112,7 @@ export class Discovery {
     if (masked) {
       const response = await fetch(withToken({ ...named, "kvorum-masked-token": masked }, unknownToken));
       const { status } = response;
-      const isOurs = response.headers.get("kvorum-cluster") === clusterId;
-      if (isOurs && status !== 421) return response;
+      if (response.headers.get("kvorum-cluster") && status !== 421) return response;
       node.masked.clear();
       // A proxy may have sent it, or a node that has not read the request, and its outcome stands.
       if (status >= 500 || response.headers.get("kvorum-code") === "too_busy") {
@@ -118,22 +120,27 @@ export class Discovery {
         return response;
       }
       response.body?.getReader().cancel().catch(ignore);
-      // The node has restarted, and has a new pad.
-      if (isOurs && !isRepeat) return this.send(url, headers, fetch, true);
+      // The node may have restarted, and then has a new pad.
+      if (status === 421 && !isRepeat) return this.send(url, headers, fetch, true);
       if (status < 400) outcome = "unknown";
     }
     this.onFailure(url);
-    const problem = { code: "unavailable", detail: "no node of the cluster responds there", outcome };
-    return new Response(JSON.stringify(problem), { status: 503 });
+    const detail = node?.rejection;
+    const problem = detail
+      ? { code: "misdirected", detail, outcome, retryable: true }
+      : { code: "unavailable", detail: "no node of the cluster responds there", outcome };
+    return new Response(JSON.stringify(problem), { status: detail ? 421 : 503 });
   }
 
   /** Each pad masks one token, because two under the same pad would reveal each other. */
-  #mask({ url, masked }: LearntNode, token: string): Promise<string | undefined> {
+  #mask(node: LearntNode, token: string): Promise<string | undefined> {
+    const { masked } = node;
     if (masked.size > maskedTokensMax) masked.clear();
     return getOrCreate(masked, token, async () => {
       keepInRequest(() => masked.delete(token));
-      const text = this.#padIn(await this.#probe(url, token.length))?.replace(/\w*$/, (pad) =>
-        pad.replace(/../g, (byte, at) => toHex(Number.parseInt(byte, 16) ^ token.charCodeAt(at / 2), 2)),
+      const issued = (await this.#probe(node, token.length))?.headers.get("kvorum-pad");
+      const text = issued?.replace(/\.\w*$/, (pad) =>
+        pad.replace(/\w\w/g, (byte, at) => toHex(Number.parseInt(byte, 16) ^ token.charCodeAt(at >> 1), 2)),
       );
       if (text) masked.set(token, Promise.resolve(text));
       else masked.delete(token);
@@ -143,36 +150,31 @@ export class Discovery {
 
   async #refresh(): Promise<void> {
     const refresh = ++this.#started;
-    const { urls, get, warn } = this.#options;
+    const { get, warn } = this.#options;
     const reply = await get("/v1/addresses").catch(ignore);
     const list = reply?.status === 200 ? jsonOf<ApiType<"Addresses">>(reply) : undefined;
-    this.#clusterId ??= list?.cluster_id;
-    let nodes = this.#nodes;
-    let isReplaced = false;
+    const rejection = rejectionIn(reply);
+    // A watch never reports an error that it can retry.
+    if (rejection) warn?.(`discovery: ${rejection}`);
+    // Only the cluster itself, or one that was recovered from it, responds with this header.
+    if (list && (!this.#clusterId || reply?.headers.get("kvorum-cluster"))) this.#clusterId = list.cluster_id;
     const isListed = list && list.cluster_id === this.#clusterId;
+    let nodes = this.#nodes;
     if (isListed) {
       nodes = list.nodes.flatMap(({ name, address }) => {
         const url = originOf(`${this.#scheme}://${address}`);
         const known = this.#nodes.find((node) => node.name === name && node.url === url);
         return known ?? (url ? { name, url, masked: new Map() } : []);
       });
-      await Promise.all(nodes.map((node) => node.isUp || this.#verify(node)));
     } else {
-      const isForeign = list !== undefined || reply?.status === 421;
       // The token may not list the addresses, or the cluster has none to give.
-      if (!isForeign && reply && reply.status < 500) return;
+      if (!list && !rejection && reply && reply.status < 500) return;
       this.#isDoubted = true;
-      if (!this.#clusterId) return;
-      const probes = [...urls.map((url) => this.#probe(url)), ...nodes.map((node) => this.#verify(node))];
-      const replies = await Promise.all(probes);
-      const hasOther = replies.some((one, at) => at < urls.length && one?.headers.get("kvorum-cluster"));
-      isReplaced = (isForeign || hasOther) && !replies.some((one) => this.#padIn(one));
     }
+    await Promise.all(nodes.map((node) => node.isUp || this.#verify(node)));
     if (refresh < this.#finished) return;
     this.#finished = refresh;
-    // No address leads to the cluster any more, and a given one leads to another, as after a recovery.
-    if (isReplaced) this.#clusterId = undefined;
-    this.#use(isReplaced ? [] : nodes.filter(({ isUp }) => isUp !== undefined));
+    this.#use(nodes.filter(({ isUp }) => isUp !== undefined));
     if (isListed && this.#nodes.length === 0) {
       warn?.(
         `discovery: no node responds over ${this.#scheme} at the address that it advertises, so only the given addresses are used; check the nodes' --advertise and release`,
@@ -181,21 +183,18 @@ export class Discovery {
   }
 
   /** Checks that the node is at its address, and whether it is ready. */
-  async #verify(node: LearntNode): Promise<Reply | undefined> {
-    const reply = await this.#probe(node.url);
-    if (this.#padIn(reply) && reply?.headers.get("kvorum-served-by") === node.name)
+  async #verify(node: LearntNode): Promise<void> {
+    const reply = await this.#probe(node, this.#tokenBytes);
+    if (reply?.headers.get("kvorum-pad") && reply.headers.get("kvorum-served-by") === node.name)
       node.isUp = reply.status === 200;
+  }
+
+  /** Requests a pad, which no other cluster issues to a request that names this one. */
+  async #probe(node: LearntNode, padBytes: number): Promise<Reply | undefined> {
+    const headers = { "kvorum-cluster": `${this.#clusterId}`, "kvorum-pad": `${padBytes}` };
+    const reply = await this.#options.probe(`${node.url}/readyz`, headers).catch(ignore);
+    node.rejection = rejectionIn(reply);
     return reply;
-  }
-
-  #probe(url: string, padBytes = this.#tokenBytes): Promise<Reply | undefined> {
-    return this.#options.probe(`${url}/readyz`, { "kvorum-pad": `${padBytes}` }).catch(ignore);
-  }
-
-  /** @returns undefined unless a server of the client's cluster has issued one */
-  #padIn(reply: Reply | undefined): string | null | undefined {
-    const headers = reply?.headers;
-    return headers?.get("kvorum-cluster") === this.#clusterId ? headers?.get("kvorum-pad") : undefined;
   }
 
   #use(nodes: readonly LearntNode[]): void {
@@ -211,6 +210,11 @@ export class Discovery {
 }
 
 function ignore(): undefined {}
+
+/** @returns the message of a server of another cluster */
+function rejectionIn(reply: Reply | undefined): string | undefined {
+  return reply?.status === 421 ? failureOfResponse(421, reply.body).detail : undefined;
+}
 
 /** @returns undefined if the URL is invalid, or has more than a host and a port */
 function originOf(url: string): string | undefined {

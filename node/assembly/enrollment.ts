@@ -1,11 +1,10 @@
 import { type JoinOutcome, probeCluster, requestToJoin } from "#placement";
 import { type Address, addressOf, type Charter, coreLabel, type NodeId } from "#proto";
 import { type Cancel, invariant } from "#runtime";
-import { JoinExchange } from "#transport";
+import { firstClusterId, JoinExchange } from "#transport";
 import { ClusterClock } from "../clock/cluster-clock.ts";
 import { clusterIdOf } from "../founding/charter.ts";
 import { Founding } from "../founding/founding.ts";
-import { firstClusterId } from "../identity/cluster-ids.ts";
 import {
   type BootstrapSpec,
   type Identity,

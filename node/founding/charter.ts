@@ -5,7 +5,7 @@
  */
 import type { Candidate, Charter, ClusterId, Founder, FoundingTerms } from "#proto";
 import { plural } from "#runtime";
-import { firstClusterId } from "../identity/cluster-ids.ts";
+import { firstClusterId } from "#transport";
 
 /** A candidate's response to a poll. */
 export interface Response {

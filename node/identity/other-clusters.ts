@@ -3,7 +3,7 @@ import { type Address, type ClusterId, noBytes, supportedClusterVersion } from "
 import type { Cancel, Clock, Logger } from "#runtime";
 import type { Engine } from "#storage";
 import type { JoinExchange, Mesh } from "#transport";
-import { supersedes } from "./cluster-ids.ts";
+import { supersedes } from "#transport";
 import { type Member, writeIdentity } from "./identity.ts";
 
 /** The probe interval of a node that has no contact with placement. */

@@ -2,7 +2,6 @@
  * Offline recovery of a cluster that has lost its quorum (R43): survey the disks, plan, apply.
  * @module
  */
-export { supersedes } from "../identity/cluster-ids.ts";
 export { readIdentity, writeIdentity } from "../identity/identity.ts";
 export { applyRecovery, timeOf } from "./apply.ts";
 export { nameOf, planRecovery, type Recovery, RecoveryError, type ShardPlan } from "./plan.ts";

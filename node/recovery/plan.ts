@@ -15,7 +15,7 @@ import {
 } from "#proto";
 import { isQuorum } from "#raft/core";
 import type { StoredReplica } from "#raft/host";
-import { firstClusterId, recoveredClusterId, supersedes } from "../identity/cluster-ids.ts";
+import { firstClusterId, recoveredClusterId, supersedes } from "#transport";
 import type { Survey, SurveyedShard } from "./survey.ts";
 import { type KeyRange, tile } from "./tiling.ts";
 

@@ -2,7 +2,7 @@ import { probeClusterIds } from "#placement";
 import type { ClusterId } from "#proto";
 import type { Cancel, Clock, Logger } from "#runtime";
 import type { JoinExchange } from "#transport";
-import { supersedes } from "../identity/cluster-ids.ts";
+import { supersedes } from "#transport";
 
 const checkEveryMs = 1_000;
 /** Longer than the interval at which placement responds to a router's registration. */

@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { Kvorum } from "#client";
 import { seededRandom } from "#runtime";
 import { startTestCluster } from "./mod.ts";
@@ -114,18 +114,23 @@ it("the checks catch a client that trusts an address after its probe", { tags: [
   ]);
 });
 
-it("R137: a client follows its given addresses to a cluster that has replaced its own", {
-  tags: ["slow"],
-}, async () => {
-  await using old = (await startTestCluster({ seed: 1, nodes: 3, shards: 1 })) as Cluster;
-  await using rebuilt = (await startTestCluster({ seed: 2, nodes: 3, shards: 1 })) as Cluster;
-  let current = old;
+it("R137: a client waits for its cluster while all its addresses lead to another one", async () => {
+  await using ours = (await startTestCluster({ seed: 1, nodes: 1, shards: 1 })) as Cluster;
+  await using theirs = (await startTestCluster({ seed: 2, nodes: 1, shards: 1 })) as Cluster;
+  using warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  let current = ours;
   const fetch = (url: string, init: RequestInit): Promise<Response> => current.fetch(url, init);
-  const urls = old.nodes.map(({ url }) => url);
-  const kv = new Kvorum({ ...rebuilt.clientSeams(), urls, discovery: true, token, fetch });
-  for (let i = 0; i < 3; i++) await kv.put("a", "old");
-  current = rebuilt;
-  await kv.put("a", "new");
-  expect((await rebuilt.client().get("a"))?.value).toBe("new");
-  expect((await old.client().get("a"))?.value).toBe("old");
+  const urls = ours.nodes.map(({ url }) => url);
+  const kv = new Kvorum({ ...ours.clientSeams(), urls, discovery: true, token, fetch });
+  for (let i = 0; i < 3; i++) await kv.put("a", "first");
+  const own = await ours.client().admin.getCluster();
+  const other = await theirs.client().admin.getCluster();
+  const message = new RegExp(`${own.cluster_id}.*${other.cluster_id}.*create a new client`);
+  current = theirs;
+  await expect(kv.put("a", "misplaced", { timeout: "15s" })).rejects.toThrow(message);
+  expect(String(warn.mock.calls)).toMatch(message);
+  current = ours;
+  await kv.put("a", "second");
+  expect((await ours.client().get("a"))?.value).toBe("second");
+  expect(await theirs.client().get("a")).toBeNull();
 });

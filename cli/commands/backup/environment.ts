@@ -55,7 +55,7 @@ function clusterOf(context: Pick<Context, "values" | "io">): Cluster {
       return translated(openApi(context, [...urls.slice(first), ...urls.slice(0, first)]));
     },
     nowMicros: () => serverTimeMicros(openApi(context)).catch(rethrow),
-    isRecoveryOf: async (cluster, earlier) => (await import("#node/recovery")).supersedes(cluster, earlier),
+    isRecoveryOf: async (cluster, earlier) => (await import("#transport")).supersedes(cluster, earlier),
     withSnapshot: (keyspaces, use) => withSnapshot(context, { keyspaces }, use).catch(rethrow),
   };
 }

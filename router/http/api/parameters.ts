@@ -297,7 +297,7 @@ export const requestHeaders = {
     "Labels the changes in key history, so that one undo can select them: 1 to 64 visible ASCII characters",
   "Kvorum-Bulk":
     "`1` lets the writes of one shard share a command, which is faster, but one locked key then delays them all. It applies to a batch of puts and deletes of different keys, without leases or an Idempotency-Key",
-  "Kvorum-Cluster": "On any request: the id of the only cluster that may serve it",
+  "Kvorum-Cluster": "On any request: the id of the cluster that may serve it, also after a recovery",
   "Kvorum-Commit-Of":
     "For client libraries, with an Idempotency-Key for each attempt: the idempotency key of a read-modify-write that this transaction attempts to commit. At most one attempt commits, and one that fails leaves this key unused",
   "Kvorum-Idempotency-Scope":
@@ -327,7 +327,7 @@ export const responseHeaders = {
   ETag: "The key's revision, in quotes",
   "Idempotent-Replay":
     "`true` if this is the stored response of an earlier request with the same Idempotency-Key",
-  "Kvorum-Cluster": "The id of the cluster, for `/readyz` or if the request had this header",
+  "Kvorum-Cluster": "The id of the cluster, for `/readyz` or if the request named this cluster",
   "Kvorum-Code": "The error code. Useful for HEAD, whose response has no body",
   "Kvorum-Expires": "The key's expiry time, if it has a TTL",
   "Kvorum-Lease": "The id of the lease that the key is attached to, if any",

@@ -1,6 +1,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { RouteCache } from "#router/routing";
 import type { Random } from "#runtime";
+import { supersedes } from "#transport";
 import { Problem } from "../api/problem.ts";
 import type { Permissions } from "./access.ts";
 import { Authenticator, type TokenSources, tokenIn } from "./authenticator.ts";
@@ -58,6 +59,15 @@ export function hasToken(headers: IncomingHttpHeaders): boolean {
   return headers.authorization !== undefined || headers["kvorum-masked-token"] !== undefined;
 }
 
+/** Whether a request names this cluster, or one from which it was recovered (R137). */
+export function namesCluster(
+  headers: IncomingHttpHeaders,
+  { clusterId }: Pick<RouteCache, "clusterId">,
+): boolean {
+  const wanted = headers["kvorum-cluster"];
+  return wanted !== undefined && (wanted === clusterId || supersedes(clusterId, String(wanted)));
+}
+
 /**
  * Rejects a request that is meant for another cluster (R137).
  * @param cache - its `clusterId` is empty until the routes have arrived
@@ -68,8 +78,9 @@ export function checkCluster(headers: IncomingHttpHeaders, cache: Pick<RouteCach
   if (wanted === undefined) return;
   if (cache.clusterId === "")
     throw new Problem("unavailable", "this node has not loaded the route table yet");
-  if (wanted !== cache.clusterId)
-    throw new Problem("misdirected", `this server belongs to another cluster, ${cache.clusterId}`);
+  if (namesCluster(headers, cache)) return;
+  const what = `the client belongs to cluster ${wanted}, but this server to cluster ${cache.clusterId}`;
+  throw new Problem("misdirected", `${what}; if that one has replaced it, create a new client`);
 }
 
 /** @throws Problem uri_too_long, headers_too_large, bad_request */

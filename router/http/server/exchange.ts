@@ -21,6 +21,7 @@ import { operationOf, type Registered, resources } from "../api/resources.ts";
 import type { RequestAudit } from "../audit/request-audit.ts";
 import { allows, fullPermissions, type Permissions } from "../auth/access.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
+import { namesCluster } from "../auth/gate.ts";
 import { problemOf } from "../handlers/failures.ts";
 import type { BodyBudget } from "../request/body.ts";
 import { Query } from "../request/query.ts";
@@ -390,7 +391,7 @@ export abstract class Exchange implements AccountedRequest, Requester {
     let completeHead = `${head}Kvorum-Request-Id: ${this.requestId}\r\n`;
     if (this.allowedOrigin !== undefined) completeHead += originHead(this.allowedOrigin);
     if (this.headers["kvorum-trace"] === "1") completeHead += timingHead(ms, head);
-    if (this.headers["kvorum-cluster"] !== undefined)
+    if (namesCluster(this.headers, this.#options.cache))
       completeHead += `Kvorum-Cluster: ${this.#options.cache.clusterId}\r\n`;
     if (this.headers["kvorum-routed"] === "1") {
       const { load } = this.#options;

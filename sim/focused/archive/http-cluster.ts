@@ -1,9 +1,9 @@
 /** The client of `backup/`, connected to the HTTP servers of a simulated cluster without sockets. @module */
 import { type Api, type Cluster, ClusterError } from "#backup";
 import type { Request as ApiRequest } from "#backup/testing";
-import { supersedes } from "#node/recovery";
 import { describeProblem, failureOf, linesOf, type Problem } from "#proto/responses";
 import { invariant } from "#runtime";
+import { supersedes } from "#transport";
 import { Violation } from "../../checker/violation.ts";
 import type { NodeProcess } from "../../cluster/assembly.ts";
 import type { SimCluster } from "../../cluster/cluster.ts";

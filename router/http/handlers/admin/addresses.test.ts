@@ -1,7 +1,8 @@
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { encodeFrames, multiplexType } from "#client/shared";
 import { gates } from "#proto";
 import { seededRandom } from "#runtime";
+import { firstClusterId, recoveredClusterId } from "#transport";
 import { parseTokenFile, type TokenRule } from "../../auth/access.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import { type HttpFixture, httpFixtures, rawRequest } from "../../testing/fixture.ts";
@@ -48,7 +49,7 @@ describe("a request for another cluster (R137)", () => {
       for (const token of ["secret-token-0123456789", "unknown"]) {
         const fields = `Host: localhost\r\nKvorum-Cluster: theirs\r\nAuthorization: Bearer ${token}`;
         const response = await rawRequest(port, `${line} HTTP/1.1\r\n${fields}\r\n\r\n`);
-        expect(response).toMatchObject({ status: 421, headers: { "kvorum-cluster": f.cache.clusterId } });
+        expect([response.status, response.headers["kvorum-cluster"]]).toEqual([421, undefined]);
       }
       expect([f.writes, f.txns, f.reads, f.watches, f.adminRequests].flat()).toEqual([]);
     },
@@ -57,6 +58,22 @@ describe("a request for another cluster (R137)", () => {
   it("is not applied, and may be retried", async () => {
     const response = await fixture().server.inject({ method: "PUT", url: "/v1/kv/a", headers, payload: "1" });
     expect(response.json()).toMatchObject({ code: "misdirected", retryable: true, outcome: "not_applied" });
+  });
+
+  it("is served only by a cluster that was recovered from it", async () => {
+    const secret = "0".repeat(32);
+    const first = firstClusterId(secret);
+    const [second, rival] = ["a", "b"].map((suffix) => recoveredClusterId(secret, first, suffix)!);
+    const third = recoveredClusterId(secret, second!, "c");
+    const f = fixture();
+    vi.spyOn(f.cache, "clusterId", "get").mockReturnValue(second!);
+    const probe = async (id: string | undefined) => {
+      const headers = { "kvorum-cluster": id, "kvorum-pad": "1" };
+      const response = await f.server.inject({ url: "/readyz", headers });
+      return [response.statusCode, response.headers["kvorum-cluster"], "kvorum-pad" in response.headers];
+    };
+    for (const id of [first, second]) expect(await probe(id)).toEqual([200, second, true]);
+    for (const id of [rival, third, ""]) expect(await probe(id)).toEqual([421, undefined, false]);
   });
 
   it("is rejected inside a multiplexed request", async () => {
