@@ -446,11 +446,11 @@ export class Caller<R extends HttpResponse = HttpResponse> {
 
   /** HTTP instrumentation would export the key in a URL, and attribute a shared request to one call. */
   async #fetch(address: string, url: string, init: HttpInit, policy?: CallPolicy<R>): Promise<R> {
-    const fetch = (sent: HttpInit): Promise<R> =>
+    const transmit = (sent: HttpInit): Promise<R> =>
       this.tracer.untraced(() => (policy ?? this.#options).fetch(url, sent));
     // Only a caller of plain `HttpResponse`s has discovery.
-    const checked = this.#discovery?.send(address, init.headers, (headers) => fetch({ ...init, headers }));
-    const response = (await (checked ?? fetch(init))) as R;
+    const checked = this.#discovery?.send(address, init.headers, (headers) => transmit({ ...init, headers }));
+    const response = (await (checked ?? transmit(init))) as R;
     this.#ids.follow(response.headers.get("date"));
     return response;
   }

@@ -88,13 +88,13 @@ export class Discovery {
 
   /**
    * Sends a request to one of the client's addresses.
-   * @param fetch - sends it with these headers
+   * @param transmit - sends it with these headers
    * @returns a retryable error in place of any response that is not from the cluster
    */
   async send(
     url: string,
     headers: HttpInit["headers"],
-    fetch: (headers: HttpInit["headers"]) => Promise<HttpResponse>,
+    transmit: (headers: HttpInit["headers"]) => Promise<HttpResponse>,
     isRepeat?: boolean,
   ): Promise<HttpResponse> {
     const clusterId = this.#clusterId;
@@ -103,14 +103,14 @@ export class Discovery {
     const named = clusterId ? { ...headers, "kvorum-cluster": clusterId } : headers;
     this.#tokenBytes = token.length;
     if (!node && this.#options.urls.includes(url)) {
-      const response = await fetch(named);
+      const response = await transmit(named);
       this.#isDoubted ||= response.status === 421;
       return response;
     }
     const masked = node && (await this.#mask(node, token));
     let outcome = "not_applied";
     if (masked) {
-      const response = await fetch(withToken({ ...named, "kvorum-masked-token": masked }, unknownToken));
+      const response = await transmit(withToken({ ...named, "kvorum-masked-token": masked }, unknownToken));
       const { status } = response;
       if (response.headers.get("kvorum-cluster") && status !== 421) return response;
       node.masked.clear();
@@ -121,7 +121,7 @@ export class Discovery {
       }
       response.body?.getReader().cancel().catch(ignore);
       // The node may have restarted, and then has a new pad.
-      if (status === 421 && !isRepeat) return this.send(url, headers, fetch, true);
+      if (status === 421 && !isRepeat) return this.send(url, headers, transmit, true);
       if (status < 400) outcome = "unknown";
     }
     this.onFailure(url);
