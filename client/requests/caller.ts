@@ -562,7 +562,7 @@ class CallState {
     return this.#isIdUnused && (code === "bad_parameter" || code === "idempotency_expired");
   }
 
-  failure(last: Failure, { idempotencyKey }: CallOptions): KvorumError {
+  failure(last: Failure, { idempotencyKey, action }: CallOptions): KvorumError {
     const { method, path, once } = this.request;
     // A final 409 or 412 is the recorded result for the idempotency key, so it covers all attempts. Other
     // errors do not, and neither does `cross_shard`: during an upgrade, one router may reject what another
@@ -572,7 +572,8 @@ class CallState {
     // A limit rejects a write without looking up its key, which an earlier call may have used.
     const mayBeUsed = idempotencyKey && (last.status === 429 || last.problem?.attempt_outcome);
     const outcome = (this.#inDoubt && !isSettled) || mayBeUsed ? "unknown" : last.outcome;
-    const isWrite = once || (method === "POST" ? path.startsWith("/v1/admin/") : method !== "GET");
+    // A page of an undo has an action, unless it is a dry run.
+    const isWrite = once || (method === "POST" ? action || path.startsWith("/v1/admin/") : method !== "GET");
     const detail = (last.status >= 500 && this.#misdirection) || last.detail;
     return new KvorumError(last.code, `${method} ${path}: ${detail}${this.#attemptSummary()}`, {
       ...last,

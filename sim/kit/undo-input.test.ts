@@ -185,4 +185,15 @@ describe("R78: after a lost response", () => {
     const undone = await deafClient(3_000).undo({ prefix: "outage/" }, { action: "outage" });
     expect(undone).toMatchObject({ deleted: 3, unchanged: 0 });
   });
+
+  it("R24: an undo that gets no response says that it may have reverted keys", async () => {
+    await kv.put("silence/1", 1, { action: "silence" });
+    await expect(
+      deafClient(10_000).undo({ prefix: "silence/" }, { action: "silence" }),
+    ).rejects.toMatchObject({
+      outcome: "unknown",
+      message: expect.stringMatching(/^undo: may have reverted keys under the action undo-.*until: \d+/),
+    });
+    expect(await kv.get("silence/1")).toBeNull();
+  });
 });
