@@ -69,9 +69,10 @@ export class Responses {
   }
 
   #error(codes: readonly Code[]): Json {
+    const isRetryable = codes.some((code) => errorCodes[code].retryable);
     return this.#add(codes === commonCodes ? "default" : codes.join("."), {
       description: `\`${codes.join("`, `")}\``,
-      headers: headerRefs("Kvorum-Code", "Retry-After"),
+      headers: isRetryable ? headerRefs("Kvorum-Code", "Retry-After") : headerRefs("Kvorum-Code"),
       content: { "application/problem+json": { schema: ref("schemas", "Problem") } },
     });
   }
