@@ -178,7 +178,7 @@ describe("R127: scripts are serializable", () => {
       ],
       ...[
         "INCR",
-        "DECRBY 9007199254740991",
+        "DECRBY 4294967296",
         "APPEND 0",
         "DEL",
         "DELIFEQ 5",

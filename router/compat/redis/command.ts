@@ -1,6 +1,6 @@
 import { latin1Of, type TxnCompare, type TxnOp, type TxnOpResult } from "#proto";
 import type { Failure, Reading, Requested } from "#router/routing";
-import { type Reply, ReplyError } from "./reply.ts";
+import { LimitError, type Reply } from "./reply.ts";
 
 /** The command name, then its arguments. Their number has been checked against the arity. */
 export type Arguments = readonly Buffer[];
@@ -74,5 +74,5 @@ export function nameOf(argument: Uint8Array | undefined): string {
 /** @throws ReplyError */
 export function checkValueSize(op: TxnOp, bytesMax: number): void {
   if ("value" in op && op.value.length > bytesMax)
-    throw new ReplyError(`ERR string exceeds maximum allowed size (max_value_bytes: ${bytesMax})`);
+    throw new LimitError(`ERR string exceeds maximum allowed size (max_value_bytes: ${bytesMax})`);
 }

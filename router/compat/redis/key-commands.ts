@@ -9,7 +9,7 @@ import {
   oneKey,
 } from "./command.ts";
 import { lifetimeIn, type TimeUnit } from "./numbers.ts";
-import { type Reply, ReplyError } from "./reply.ts";
+import { LimitError, type Reply, ReplyError } from "./reply.ts";
 import { isDone, reading, stringCommands, writing, wrongArity } from "./string-commands.ts";
 
 const remove: KeyCommand = {
@@ -60,7 +60,7 @@ function requiresEqual(condition: Buffer): boolean {
   const name = latin1Of(condition).toUpperCase();
   if (name === "IFEQ" || name === "IFNE") return name === "IFEQ";
   if (name === "IFDEQ" || name === "IFDNE")
-    throw new ReplyError(`ERR ${name} is not supported: compare the value with IFEQ or IFNE`);
+    throw new LimitError(`ERR ${name} is not supported: compare the value with IFEQ or IFNE`);
   throw new ReplyError("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
 }
 

@@ -16,6 +16,17 @@ export class ReplyError extends Error {
   }
 }
 
+/** Rejects a command that Redis would execute. It ends a script, which then writes nothing (R134). */
+export class LimitError extends ReplyError {
+  /** The cause in the script's error. */
+  readonly limit: string;
+
+  constructor(message: string, limit: string = message.replace(/^ERR /, "")) {
+    super(message);
+    this.limit = limit;
+  }
+}
+
 /** RESP2's null array: the reply to an aborted transaction. */
 export const nullArray: unique symbol = Symbol("no array");
 

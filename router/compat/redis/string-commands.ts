@@ -11,7 +11,7 @@ import {
   type WorkContext,
 } from "./command.ts";
 import { badTime, integerIn, lifetimeIn, type TimeUnit } from "./numbers.ts";
-import { ok, type Reply, ReplyError, syntaxError } from "./reply.ts";
+import { LimitError, ok, type Reply, ReplyError, syntaxError } from "./reply.ts";
 
 const timeOptions: Readonly<Record<string, TimeUnit>> = {
   EX: { kind: "for", ms: 1000 },
@@ -70,7 +70,7 @@ export const stringCommands: Readonly<Record<string, KeyCommand>> = {
     keys: [1, -1, 2],
     work(args, { name }) {
       const ops = putsIn(args, name);
-      if (ops.length > txnOpsMax / 2) throw new ReplyError(`ERR MSETNX is limited to ${txnOpsMax / 2} keys`);
+      if (ops.length > txnOpsMax / 2) throw new LimitError(`ERR MSETNX is limited to ${txnOpsMax / 2} keys`);
       const absent = ops.map(({ key }) => ({ kind: "exists", key, exists: false }) as const);
       return { ops, isAtomic: true, conditions: absent, reply: () => 1 };
     },

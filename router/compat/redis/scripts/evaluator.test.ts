@@ -101,6 +101,22 @@ describe("R134: a script", () => {
     expect(evaluate(sources).replies).toEqual(texts);
   });
 
+  it("catches the errors that Redis also gives for an integer", () => {
+    const sources = ["1.5", "9223372036854775808"].flatMap((text) => [
+      `return redis.pcall('INCRBY', 'a', '${text}').err`,
+      `redis.call('SET', 'b', '${text}') return redis.pcall('INCR', 'b').err`,
+    ]);
+    expect(evaluate(sources).replies).toEqual(Array(4).fill("ERR value is not an integer or out of range"));
+  });
+
+  it("does not end with a plain command of its MULTI that exceeds a limit", () => {
+    const steps: Step[] = [{ kind: "command", args: ["INCRBY", "a", `${2 ** 53}`] }, ...script("return 1")];
+    const batch = { jobs: [steps], keys: [key("a")], wallMicros: 0, seed: "", valueBytesMax: 1 };
+    expect(evaluateBatch(lua, batch, unlimited).results).toEqual([
+      { kind: "done", replies: [{ error: "ERR value is not an integer or out of range" }, 1] },
+    ]);
+  });
+
   it("writes nothing if the C stack overflows, and the next one runs", () => {
     const state = new Lua(engine, 64 * 1024);
     const decode = (depth: number): string =>
@@ -138,6 +154,16 @@ describe("R128: a script", () => {
       "local s = ('x'):rep(2^20) local t = {} for i = 1, 65 do t[i] = s end redis.pcall(unpack(t))",
     ],
     ["format of struct", "pcall(struct.size, ('x'):rep(1e5))"],
+    ["2\\^53", "redis.pcall('INCRBY', 'a', 2^53)"],
+    ["2\\^53", "redis.call('INCRBY', 'a', 2^53 - 1)"],
+    ["2\\^53", "redis.call('SET', 'a', '9007199254740993') pcall(redis.call, 'DECR', 'a')"],
+    ["max_value_bytes", "redis.pcall('SET', 'a', ('x'):rep(2^20 + 1))"],
+    ["max_value_bytes", "redis.pcall('APPEND', 'a', ('x'):rep(2^20))"],
+    ["one byte", "redis.pcall('GET', '')"],
+    ["the limit is 4096", "redis.pcall('DEL', ('k'):rep(4097))"],
+    ["values exceed", "redis.call('SET', 1, ('x'):rep(2^20)) redis.pcall('MGET', 1, 1, 1, 1, 1)"],
+    ["MSETNX", "redis.pcall('MSETNX', ('\\1'):rep(7000):byte(1, -1))"],
+    ["IFDEQ", "redis.pcall('DELEX', 'a', 'IFDEQ', 'x')"],
     ["string.dump", "pcall(string.dump, function() end)"],
   ])("writes nothing beyond the limit of %s: %s", (cause, source) => {
     const keys = ["a", "b", "1", "2", "3", "4", "5"].map((name) => key(name));

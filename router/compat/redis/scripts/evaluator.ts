@@ -1,10 +1,11 @@
 import { latin1Of, type TxnOp, txnOpsMax } from "#proto";
-import { checkKey } from "#router/http";
+import { checkKey, Problem } from "#router/http";
 import { checkArity, timeCommand, timeReply } from "../client-commands.ts";
 import { type Arguments, checkValueSize, type KeyWork, nameBytesMax, nameOf } from "../command.ts";
-import { rejectionOf, replyOf } from "../errors.ts";
+import { errorOf, rejectionOf, replyOf } from "../errors.ts";
 import { keyCommands } from "../key-commands.ts";
-import { type Reply, ReplyError } from "../reply.ts";
+import { integerLimit } from "../numbers.ts";
+import { LimitError, type Reply, ReplyError } from "../reply.ts";
 import {
   abortedBy,
   type Batch,
@@ -57,7 +58,7 @@ class Evaluator {
   #replyBytes = 0;
   /** The time of the current step. */
   #wallMicros: number;
-  #isReadOnly = false;
+  #step: Step | undefined;
 
   constructor(lua: Lua, batch: Batch) {
     this.#lua = lua;
@@ -128,7 +129,7 @@ class Evaluator {
     const replies: PlainReply[] = [];
     const bytesMax = this.#replyBytes + scriptLimits.replyBytesMax;
     for (const step of steps) {
-      this.#isReadOnly = step.kind === "script" && step.isReadOnly === true;
+      this.#step = step;
       const reply = step.kind === "command" ? this.#call(step.args.map(bytesOfText)) : yield step;
       this.#wallMicros += 1;
       this.#replyBytes += bytesOf(reply);
@@ -147,7 +148,14 @@ class Evaluator {
       if (this.#keys.valueBytes > scriptLimits.valueBytesMax) this.#halt = { limit: valuesTooLargeText };
       return this.#halt === undefined ? plainOf(reply) : halted;
     } catch (error) {
-      return { error: rejectionOf(error).message };
+      const { message } = rejectionOf(error);
+      // Redis would have executed the command, so a script must neither continue nor keep its writes (R134).
+      if (this.#step?.kind === "script") {
+        if (error instanceof LimitError) this.#halt = { limit: error.limit };
+        // Only `checkKey` throws one.
+        if (error instanceof Problem) this.#halt = { limit: error.message };
+      }
+      return { error: message };
     }
   };
 
@@ -169,7 +177,7 @@ class Evaluator {
       return null;
     }
     checkArity(name, command, args);
-    if (this.#isReadOnly && command.flags.includes("write"))
+    if (this.#step?.kind === "script" && this.#step.isReadOnly === true && command.flags.includes("write"))
       throw new ReplyError("ERR Write commands are not allowed from read-only scripts.");
     const { valueBytesMax } = this.#batch;
     return this.#perform(
@@ -185,11 +193,14 @@ class Evaluator {
     const reads = work.ops.filter(({ kind }) => kind === "get");
     const readBytes = reads.reduce((sum, { key }) => sum + (this.#keys.valueBytesOf(key) ?? 0), 0);
     if (readBytes > scriptLimits.replyBytesMax)
-      throw new ReplyError(`ERR the values exceed ${scriptLimits.replyBytesMax} bytes in total`);
-    return replyOf(
-      work,
-      work.ops.map((op) => this.#keys.apply(op)),
-    );
+      throw new LimitError(`ERR the values exceed ${scriptLimits.replyBytesMax} bytes in total`);
+    const outcomes = work.ops.map((op) => this.#keys.apply(op));
+    for (const outcome of outcomes) {
+      if (outcome.kind !== "rejected") continue;
+      if (outcome.reason === "out_of_range") throw new LimitError(errorOf(outcome).message, integerLimit);
+      if (outcome.reason === "value_too_large") throw new LimitError(errorOf(outcome).message);
+    }
+    return replyOf(work, outcomes);
   }
 
   /**

@@ -9,6 +9,7 @@ import {
   type TxnOpResult,
 } from "#proto";
 import { invariant } from "#runtime";
+import { integerIn } from "../numbers.ts";
 import { bytesOfText, type KeyValue, type ReadKey } from "./batch.ts";
 
 interface Entry {
@@ -79,6 +80,7 @@ export class LocalKeys {
     return this.#entries.get(latin1Of(key))?.current?.value.length;
   }
 
+  /** @throws ReplyError if a counter's value is no safe integer */
   apply(op: TxnOp): TxnOpResult {
     const key = latin1Of(op.key);
     const entry = this.#entries.get(key);
@@ -171,10 +173,7 @@ export class LocalKeys {
 
   #increment(by: number, key: string, entry: Entry): TxnOpResult | TxnOpFailure {
     const { value: text = "0", contentType = "" } = entry.current ?? {};
-    const isInteger =
-      text.length <= 17 && /^(?:0|-?[1-9]\d*)$/.test(text) && Number.isSafeInteger(Number(text));
-    if (!isInteger) return "not_a_number";
-    const value = Number(text) + by;
+    const value = integerIn(bytesOfText(text)) + by;
     if (!Number.isSafeInteger(value)) return "out_of_range";
     this.#setValue(key, entry, String(value), /[/+]json\b/.test(contentType) ? contentType : "text/plain");
     return { kind: "counted", value, revision };
