@@ -32,6 +32,11 @@ it("matches what the equivalent regular expression does, also beyond 32 and 64 p
   expect(outcomes.size).toBe(2);
 });
 
+it("starts no range at an escaped character, as Redis does", () => {
+  const glob = readGlob(Buffer.from("[\\a-c]"));
+  expect([..."abc-"].filter((key) => glob.matches(Buffer.from(key)))).toEqual([..."ac-"]);
+});
+
 it("rejects a pattern beyond its limit", () => {
   expect(readGlob(Buffer.alloc(patternBytesMax, "*")).matches(Buffer.from("a"))).toBe(true);
   expect(() => readGlob(Buffer.alloc(patternBytesMax + 1, "*"))).toThrow("limited to 16384 bytes");

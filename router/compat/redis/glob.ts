@@ -110,9 +110,10 @@ function readSet(pattern: Uint8Array, start: number): Part & { readonly end: num
   const ranges: [from: number, to: number][] = [];
   let at = isInverted ? start + 1 : start;
   for (; at < pattern.length && pattern[at] !== close; at++) {
-    if (pattern[at] === backslash && at + 1 < pattern.length) at += 1;
+    const isEscaped = pattern[at] === backslash && at + 1 < pattern.length;
+    if (isEscaped) at += 1;
     const from = pattern[at] ?? 0;
-    const isRange = pattern[at + 1] === dash && at + 2 < pattern.length;
+    const isRange = !isEscaped && pattern[at + 1] === dash && at + 2 < pattern.length;
     if (isRange) at += 2;
     const to = isRange ? (pattern[at] ?? 0) : from;
     ranges.push([Math.min(from, to), Math.max(from, to)]);
