@@ -55,12 +55,15 @@ it.each([
   ["counts a lost page in the key history", {}, { action: "a" }, { deleted: 3 }],
   ["marks its count as a lower bound without history", {}, {}, { deleted: 1, atLeast: true }],
   ["counts no earlier call with its action", { action: "a" }, { action: "a" }, { deleted: 1, atLeast: true }],
+  ["trusts no window that starts during the call", {}, { action: "late" }, { deleted: 1, atLeast: true }],
 ])("R138: a range delete %s", async (_, options, recorded, result) => {
   const fixture = new ClientFixture();
   fixture.answer = ({ what }) => {
     if (fixture.received.length === 1) return { fails: "ECONNRESET" };
-    if (what.startsWith("DELETE")) return { body: { deleted: 1, cursor: null, ...recorded } };
-    return { body: { items: [{}, {}, {}], cursor: null } };
+    if (what.startsWith("DELETE")) return { body: { deleted: 1, cursor: null, ...recorded }, afterMs: 10 };
+    const time = 1e15;
+    const earliest = "action" in recorded && recorded.action === "late" ? time - 1 : 1;
+    return { body: { items: [{ time }, { time }, { time }], cursor: null, earliest } };
   };
   expect(await fixture.settle(fixture.kv.deleteRange({ prefix: "a" }, options))).toEqual(result);
 });

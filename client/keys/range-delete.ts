@@ -4,7 +4,8 @@ import { type Caller, type Reader, type Request, replyOf } from "../requests/cal
 import { Deadline } from "../requests/deadline.ts";
 import { type Problem, Unfinished } from "../requests/failure.ts";
 import { retryPage } from "../requests/pages.ts";
-import { PagedListing } from "../requests/scan.ts";
+import { pageLimit } from "../requests/scan.ts";
+import { callJson } from "../requests/space.ts";
 import { type HttpResponse, jsonOf } from "../requests/transport/http.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
 
@@ -14,6 +15,13 @@ interface Page {
   /** Present in a keyspace with key history. */
   readonly action?: string;
   readonly since?: number;
+}
+
+interface HistoryPage {
+  readonly items: readonly { readonly time: number }[];
+  readonly cursor: string | null;
+  readonly earliest: number;
+  readonly complete?: true;
 }
 
 export interface Deleted {
@@ -38,6 +46,7 @@ export async function deletePages(
   const { action = `delete-${caller.seams.hex(6)}` } = options;
   const deadline = new Deadline(caller, options);
   const call = (): Call => (options.timeout === undefined ? options : deadline.call());
+  const startMs = caller.seams.nowMs();
   let deleted = 0;
   let last: Page | undefined;
   /** An attempt may have deleted keys that no response has counted. */
@@ -74,18 +83,25 @@ export async function deletePages(
   if (!isInDoubt) return { deleted };
   if (last.action !== undefined && (since !== undefined || options.action === undefined)) {
     // The key history also has the deletes of lost responses (R138).
-    const query = { action, since, type: "delete", order: "key", values: false };
-    const changes = new PagedListing(
-      caller,
-      request.path.replace("/scan?", "/history?"),
-      query,
-      call(),
-      () => 1,
-    );
+    const path = request.path.replace("/scan?", "/history?");
+    const selection = { action, since, type: "delete", order: "key", values: false, limit: pageLimit };
+    const tookMicros = (caller.seams.nowMs() - startMs) * 1_000;
     let recorded = 0;
+    let latest = 0;
+    let earliest = -Infinity;
+    let page: HistoryPage | undefined;
     try {
-      for await (const one of changes) recorded += one;
-      if (recorded >= deleted) return { deleted: recorded };
+      do {
+        const query = { ...selection, cursor: page?.cursor ?? undefined };
+        page = await retryPage(caller, options, page !== undefined, () =>
+          callJson<HistoryPage>(caller, { method: "GET", path, query }, call()),
+        );
+        recorded += page.items.length;
+        latest = Math.max(latest, ...page.items.map(({ time }) => time));
+        if (!page.complete) earliest = Math.max(earliest, page.earliest);
+      } while (page.cursor);
+      // No delete precedes another by more than the call took, so a window that starts earlier has them all.
+      if (recorded >= deleted && earliest < latest - tookMicros) return { deleted: recorded };
     } catch {
       // The range is deleted, and only its count is uncertain.
     }

@@ -1,5 +1,7 @@
 // @module-tag slow
 /** Large reads and range deletes through a whole cluster (R90). */
+import { once } from "node:events";
+import { connect } from "node:net";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { type ApiType, operationTags } from "#proto";
 import type { RangeDeleteOutcome } from "#router/routing";
@@ -13,6 +15,7 @@ const rangeOf = (folder: string) => ({ start: bytes(`${folder}/`), end: bytes(`$
 /** They have 1 MiB together, in the only shard of the keyspace `large`. */
 const largeKeys = numbered("k/", 8);
 let cluster: TokenCluster;
+let url: string;
 
 function putAll(keys: readonly string[], value: Uint8Array = bytes("v"), keyspace = "default"): void {
   const puts = keys.map((key) => ({ kind: "put", key: bytes(key), value, contentType: "" }) as const);
@@ -28,7 +31,7 @@ function countSlices({ nodes }: TestCluster): () => number {
 
 beforeAll(async () => {
   cluster = new TokenCluster("hash");
-  await cluster.listen();
+  url = await cluster.listen();
   cluster.admin("keyspaces.create", { name: "large", partition: "range", shards: 1 });
   putAll(largeKeys, Buffer.alloc(128 * 1024, "v"), "large");
 });
@@ -124,6 +127,30 @@ it("a short range is deleted by name, and a long one in slices, page after page"
   expect(spy.mock.lastCall?.[0].from).toBeDefined();
   expect(cluster.values("many", "many/1999", "many0")).toEqual(["v", undefined, "v"]);
 });
+
+it.for(["default", "large"])(
+  "R138: an attempt that a paused node reads after its client has left deletes nothing in %s",
+  async (keyspace) => {
+    const { router } = cluster.front;
+    const socket = connect(Number(new URL(url).port), "127.0.0.1");
+    await once(socket, "connect");
+    // The client has repeated its delete through another node, and has then written this key.
+    putAll(["late/1"], bytes("v"), keyspace);
+    const outcome = new Promise<RangeDeleteOutcome>((resolve) => {
+      const spy = vi.spyOn(router, "deleteRange").mockImplementation((intent, done) => {
+        spy.mockRestore();
+        router.deleteRange(intent, (result) => {
+          done(result);
+          resolve(result);
+        });
+      });
+    });
+    socket.write(`DELETE /v1/ks/${keyspace}/scan?prefix=late/ HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n`);
+    socket.destroy();
+    expect(await cluster.settled(outcome)).toMatchObject({ kind: "failed", outcome: "not_applied" });
+    expect((await cluster.send(undefined, `GET /v1/ks/${keyspace}/kv/late/1`)).text).toBe("v");
+  },
+);
 
 it("R11: below cluster version 6, a long range is deleted by name", () => {
   const old = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "range" }, { supports: 5 });

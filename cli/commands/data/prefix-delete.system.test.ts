@@ -9,6 +9,7 @@ afterAll(() => fixture.close());
 
 const ok = (body: object): MockResponse => ({ body: JSON.stringify(body) });
 const recorded = { action: "a", since: 20, until: 30 };
+const change = { time: 1e15 };
 const down = problem(503, "unavailable", { outcome: "not_applied" });
 
 /** The last response is repeated. */
@@ -19,7 +20,10 @@ function del(flags: readonly string[], ...responses: (MockResponse | "hang up")[
 }
 
 it("R138: after a lost response, the count and the undo cover the deletes of that page", async () => {
-  const history = [ok({ items: [{}, {}], earliest: 1, cursor: "h" }), ok({ items: [{}], earliest: 1 })];
+  const history = [
+    ok({ items: [change, change], earliest: 1, cursor: "h" }),
+    ok({ items: [change], earliest: 1 }),
+  ];
   expect(await del([], "hang up", ok({ deleted: 1, cursor: null, ...recorded }), ...history)).toEqual({
     code: 0,
     out: "deleted 3 keys\n",
@@ -29,7 +33,8 @@ it("R138: after a lost response, the count and the undo cover the deletes of tha
 
 it.each([
   ["the keyspace keeps no history", {}, down],
-  ["the history has dropped the first deletes", recorded, ok({ items: [{}, {}], earliest: 25 })],
+  ["the history has dropped the first deletes", recorded, ok({ items: [{ time: 30 }], earliest: 25 })],
+  ["it has dropped some of the lost page", recorded, ok({ items: [{ time: 9 }, { time: 20 }], earliest: 8 })],
   ["the history cannot be read", recorded, problem(403, "forbidden")],
 ])("R138: the count is marked as a lower bound if %s", async (_, fields, history) => {
   const responses = ["hang up", ok({ deleted: 1, cursor: null, ...fields }), history] as const;

@@ -60,6 +60,8 @@ export class PrefixDelete {
 
   /** @throws CommandError that says what was deleted */
   async run(): Promise<Deleted> {
+    const { io } = this.#context;
+    const startMs = io.nowMs();
     this.#progress.start("deleted");
     try {
       do await this.#next();
@@ -72,7 +74,7 @@ export class PrefixDelete {
     if (!this.#isInDoubt)
       return { deleted, isExact: true, isRecorded: deleted > 0 && since !== undefined, since, until };
     // The times of a lost page are not known, so only the action selects all deletes.
-    const recorded = action === undefined ? undefined : await this.#countRecorded(since);
+    const recorded = action === undefined ? undefined : await this.#countRecorded(io.nowMs() - startMs);
     const isExact = recorded !== undefined && recorded >= deleted;
     return {
       deleted: isExact ? recorded : deleted,
@@ -117,15 +119,18 @@ export class PrefixDelete {
 
   /**
    * Counts the action's deletes in the key history, which also has those of lost responses.
-   * @param since - the time of the first delete that a response has reported
-   * @returns undefined if the history cannot be read, or has dropped some of them
+   * @param tookMs - no delete precedes another by more, so a window that starts earlier has them all
+   * @returns undefined if the history cannot be read, or may have dropped some of them
    */
-  async #countRecorded(since: number | undefined): Promise<number | undefined> {
+  async #countRecorded(tookMs: number): Promise<number | undefined> {
     const { prefix, action } = this.#selection;
     const path = pathOf(this.#context, "history");
     const selection = { prefix, action, order: "key", values: "false", limit: String(changesMax) };
     this.#progress.start("a response was lost; recounted");
     let count = 0;
+    let latestMicros = 0;
+    /** The latest start of a window that may lack changes. */
+    let earliestMicros = Number.NEGATIVE_INFINITY;
     let cursor: string | undefined;
     try {
       do {
@@ -136,12 +141,14 @@ export class PrefixDelete {
             this.#api.json({ method: "GET", path, query, defaultTimeoutMs }),
           ),
         );
-        if (!Array.isArray(items) || (since !== undefined && Number(earliest) > since)) return undefined;
+        if (!Array.isArray(items)) return undefined;
+        if (page["complete"] !== true) earliestMicros = Math.max(earliestMicros, Number(earliest));
+        for (const item of items) latestMicros = Math.max(latestMicros, Number(asDocument(item)["time"]));
         count += items.length;
         this.#progress.advance(items.length);
         cursor = typeof page["cursor"] === "string" ? page["cursor"] : undefined;
       } while (cursor !== undefined);
-      return count;
+      return earliestMicros < latestMicros - tookMs * 1_000 ? count : undefined;
     } catch (error) {
       if (error instanceof CommandError) return undefined;
       throw error;

@@ -111,6 +111,7 @@ export class ScanHandler {
       ...(purge && { attribution: purge.attributionOf(page.attribution) }),
       timeoutMs,
       whenPermitted,
+      isAbandoned: () => exchange.hasClientEnded(),
       isRebuild: exchange.isRebuild,
       requester: exchange,
     };

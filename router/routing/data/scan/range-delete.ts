@@ -43,6 +43,14 @@ const shardsPerSlice = 16;
 const namedKeyCost = 2;
 /** A cursor must fit into the head of a request. A shortened position is merely an earlier one. */
 const positionBytesMax = 128;
+const abandoned: Failure = {
+  kind: "failed",
+  code: "unavailable",
+  detail:
+    "a range delete stops when its client closes the connection: keep both sides open until the response",
+  outcome: "not_applied",
+  attempts: 0,
+};
 
 export interface RangeDeleteIntent extends Requested {
   readonly keyspace: string;
@@ -58,6 +66,8 @@ export interface RangeDeleteIntent extends Requested {
   readonly isRebuild?: boolean | undefined;
   /** Calls back once the delete may write or end, as when its audit record is stored (R84). */
   readonly whenPermitted?: ((resume: () => void) => void) | undefined;
+  /** Whether the caller has gone. It may have finished through another router, and written again (R138). */
+  readonly isAbandoned?: (() => boolean) | undefined;
   /** Tests and the simulator use small slices, so that a few keys take the path of a large range. */
   readonly sliceKeys?: number | undefined;
 }
@@ -116,6 +126,7 @@ export class RangeDelete {
   *run(): Procedure<RangeDeleteOutcome> {
     const { range: whole, keyspace, from, timeoutMs } = this.#intent;
     let range = whole;
+    if (this.#intent.isAbandoned !== undefined) yield* this.#awaitInput();
     while (this.#pace.leftMs >= (1 - workingShare) * timeoutMs) {
       const routes = this.#access.hasSlices() ? this.#context.cache.keyspace(keyspace) : undefined;
       if (routes !== undefined && (this.#hasAdvanced || from !== undefined || isContiguous(routes, range))) {
@@ -137,6 +148,21 @@ export class RangeDelete {
       this.#hasAdvanced = true;
     }
     return this.#end({ rest: range.start });
+  }
+
+  /**
+   * A request that has waited in a socket, as during a pause of the process, is read one poll before the end
+   * of its connection. The first turn only ends the poll that has read the request.
+   */
+  *#awaitInput(): Procedure {
+    for (let turns = 0; turns < 2; turns++) yield* wait<void>((resume) => this.#context.clock.soon(resume));
+  }
+
+  /** Sends a command, unless the caller has gone. */
+  *#send<Outcome>(
+    start: (timeoutMs: number, done: (outcome: Outcome | Failure) => void) => void,
+  ): Procedure<Outcome | Failure> {
+    return this.#intent.isAbandoned?.() === true ? abandoned : yield* this.#pace.send(start);
   }
 
   /** The wait is not part of the timeout, so that a late audit record fails no delete (ADR 54). */
@@ -178,7 +204,7 @@ export class RangeDelete {
 
   *#execute(write: Pick<TxnIntent, "txn" | "attribution">): Procedure<TxnOutcome> {
     const permit = yield* this.#pace.admit(() => namedKeyCost * write.txn.then.length);
-    const outcome = yield* this.#pace.send<TxnOutcome>((timeoutMs, done) =>
+    const outcome = yield* this.#send<TxnOutcome>((timeoutMs, done) =>
       this.#access.execute(write, timeoutMs, done),
     );
     permit.release();
@@ -222,7 +248,7 @@ export class RangeDelete {
     permit: Permit,
   ): Procedure<Sliced | undefined> {
     const write = { routes, slice, attribution: this.#attribution() };
-    const outcome = yield* this.#pace.send<SliceOutcome>((timeoutMs, done) =>
+    const outcome = yield* this.#send<SliceOutcome>((timeoutMs, done) =>
       this.#access.deleteSlice(write, timeoutMs, done),
     );
     this.#contributions.add(outcome);
