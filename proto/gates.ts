@@ -134,6 +134,8 @@ export const gates = {
   nodeFailures: 11,
   /** Routers read the cursor of a part of a listing, and shards can end one within a slot (R138). */
   historyParts: 11,
+  /** A purge leaves the versions that a key gets while it runs, so that it ends under load (R138). */
+  boundedPurges: 11,
   /** A keyspace records that it has kept history since its creation. */
   wholeHistory: 11,
   /** Every process serves `sharedCacheMethod` (R135). */

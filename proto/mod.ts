@@ -300,6 +300,7 @@ export {
   encodePurge,
   type Purge,
   type PurgeCommand,
+  type PurgeSlice,
   purgeFields,
   purgeTag,
   readPurge,

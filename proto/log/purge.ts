@@ -1,5 +1,6 @@
 import { encode, FieldReader } from "../codec/msgpack.ts";
 import type { KeyRange } from "../keys/ranges.ts";
+import { readTimeMicros } from "./provenance.ts";
 
 export const purgeTag = 79;
 
@@ -11,7 +12,15 @@ export interface Purge {
   readonly inSlots: KeyRange | undefined;
 }
 
-export interface PurgeCommand extends Purge {
+export interface PurgeSlice extends Purge {
+  /**
+   * The versions of the key at the span's start are erased only up to this commit time, because writes can
+   * add them faster than slices erase them (R138). Needs `gates.boundedPurges`.
+   */
+  readonly untilMicros?: number | undefined;
+}
+
+export interface PurgeCommand extends PurgeSlice {
   /** The values also leave the open snapshots and the change log (R120). Needs `gates.purgedCopies`. */
   readonly erasesCopies?: boolean;
   /** With `erasesCopies`: no retry is replayed the values either (R120). Needs `gates.lastingKeys`. */
@@ -30,7 +39,8 @@ export function readPurge(f: FieldReader): Purge {
 
 export function encodePurge(purge: PurgeCommand): Uint8Array {
   const absentSlots = purge.inSlots === undefined ? [null] : [];
-  const flags = purge.erasesResults ? [true, true] : [true];
+  const until = purge.untilMicros === undefined ? [] : [purge.untilMicros];
+  const flags = purge.erasesResults ? [true, true, ...until] : [true];
   return encode([purgeTag, ...purgeFields(purge), ...(purge.erasesCopies ? [...absentSlots, ...flags] : [])]);
 }
 
@@ -39,5 +49,6 @@ export function decodePurge(bytes: Uint8Array): PurgeCommand {
   const f = FieldReader.of(bytes, "purge");
   f.choice([purgeTag]);
   const purge = { ...readPurge(f), erasesCopies: f.optional((r) => r.boolean()) === true };
-  return f.optional((r) => r.boolean()) === true ? { ...purge, erasesResults: true } : purge;
+  if (f.optional((r) => r.boolean()) !== true) return purge;
+  return { ...purge, erasesResults: true, untilMicros: f.optional(readTimeMicros) };
 }

@@ -1,6 +1,7 @@
 import type { ByteWriter } from "../codec/byte-writer.ts";
 import { encode, FieldReader } from "../codec/msgpack.ts";
-import { type Purge, purgeFields, readPurge } from "../log/purge.ts";
+import { readTimeMicros } from "../log/provenance.ts";
+import { type PurgeSlice, purgeFields, readPurge } from "../log/purge.ts";
 import { type ReadRequest, type RejectedRead, readReadRejection } from "./kv.ts";
 
 /**
@@ -9,7 +10,7 @@ import { type ReadRequest, type RejectedRead, readReadRejection } from "./kv.ts"
  */
 export const purgeMethod = 41;
 
-export type PurgeRequest = Pick<ReadRequest, "shard" | "version" | "keyspace"> & Purge;
+export type PurgeRequest = Pick<ReadRequest, "shard" | "version" | "keyspace"> & PurgeSlice;
 
 export interface PurgeResponse {
   readonly clockMicros: number;
@@ -18,13 +19,17 @@ export interface PurgeResponse {
 }
 
 export function encodePurgeRequest(request: PurgeRequest): Uint8Array {
-  return encode([request.shard, request.version, request.keyspace, ...purgeFields(request)]);
+  const { shard, version, keyspace, inSlots, untilMicros } = request;
+  const absentSlots = inSlots === undefined ? [null] : [];
+  const until = untilMicros === undefined ? [] : [...absentSlots, untilMicros];
+  return encode([shard, version, keyspace, ...purgeFields(request), ...until]);
 }
 
 /** @throws ProtocolError; the keys are views */
 export function decodePurgeRequest(bytes: Uint8Array): PurgeRequest {
   const f = FieldReader.of(bytes, "purge request");
-  return { shard: f.integer(1), version: f.integer(), keyspace: f.integer(1), ...readPurge(f) };
+  const target = { shard: f.integer(1), version: f.integer(), keyspace: f.integer(1) };
+  return { ...target, ...readPurge(f), untilMicros: f.optional(readTimeMicros) };
 }
 
 const served = 1;

@@ -13,6 +13,7 @@ import {
   encodeTrimVersions,
   encodeTxn,
   encodeWatermark,
+  equalBytes,
   expiryOfRow,
   type GroupId,
   hexOf,
@@ -157,9 +158,10 @@ class Fixture {
   }
 
   /** @returns where the purge continues */
-  purgeSlice(start: Uint8Array, end: Uint8Array): Uint8Array | undefined {
+  purgeSlice(start: Uint8Array, end: Uint8Array, untilMicros?: number): Uint8Array | undefined {
     const shard = this.shards.find((each) => each.holds(1, start))!;
-    const result = this.apply(shard, encodePurge({ span: { start, end }, inSlots: undefined }));
+    const bound = untilMicros === undefined ? {} : { untilMicros, erasesCopies: true, erasesResults: true };
+    const result = this.apply(shard, encodePurge({ span: { start, end }, inSlots: undefined, ...bound }));
     return result !== undefined && "purged" in result ? result.purged?.rest : undefined;
   }
 
@@ -476,6 +478,30 @@ describe("key history in a shard (R77)", () => {
     expect(names.filter((key) => f.liveRow(key) !== undefined).length).toBe(0);
     expect(f.versions()).toMatchObject([{ key: "k-live", previous: undefined }]);
     f.expectSameReplicas();
+  });
+
+  it.each(["put", "delete"])("R138: a purge up to a time leaves no earlier row behind a later %s", (kind) => {
+    const f = new Fixture();
+    f.setLimits(hourMs);
+    const times = Array.from({ length: 12 }, () => {
+      f.put("k", 1_000_000);
+      return f.nowMicros;
+    });
+    const untilMicros = f.shardOf("k").clockMicros;
+    if (kind === "put") f.put("k");
+    else f.write("k", { kind: "delete" });
+    for (let i = 0; i < 3; i++) f.put("k");
+    const rowsAt = () =>
+      times.map((micros) => stateAtTime(f.node.engine, 1, micros).rows.get("data", dataKey(1, bytes("k"))));
+    const heads = () =>
+      rowsAt().map((row) => (row && !equalBytes(row, absentRow) ? hexOf(row.subarray(0, 40)) : undefined));
+    const before = heads();
+    for (let at = bytes("k"); at.length === 1; ) {
+      at = f.purgeSlice(at, bytes("l"), untilMicros) ?? noBytes;
+      for (const [i, found] of heads().entries()) expect([before[i], undefined]).toContain(found);
+    }
+    expect(heads().filter((found) => found !== undefined)).toEqual([]);
+    expect(f.versions().length).toBeGreaterThan(1);
   });
 
   it.each([true, false])("purges a long chain so that no read finds a later value; exists: %s", (exists) => {

@@ -59,7 +59,8 @@ function purgeSavedRows(
   let { rest } = live;
   if (purge.erasesCopies === true && shard.cuts.count > 0)
     rest = purgeUndoRows(batch, range, endingAt(purge, rest)) ?? rest;
-  return purgeVersions(batch, range, endingAt(purge, rest), shard.budget.isBounded) ?? rest;
+  const slice = { ...endingAt(purge, rest), untilMicros: purge.untilMicros };
+  return purgeVersions(batch, range, slice, shard.budget.isBounded) ?? rest;
 }
 
 function endingAt({ span, inSlots }: Purge, end = span.end): Purge {

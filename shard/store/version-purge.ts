@@ -5,7 +5,15 @@
  * row.
  * @module
  */
-import { dataKey, expiryOfRow, keyAfter, type Purge, revisionOfRow } from "#proto";
+import {
+  dataKey,
+  equalBytes,
+  expiryOfRow,
+  keyAfter,
+  type Purge,
+  type PurgeSlice,
+  revisionOfRow,
+} from "#proto";
 import { invariant } from "#runtime";
 import type { Budget } from "./budget.ts";
 import { type KeyRange, undoRange } from "./owned-rows.ts";
@@ -27,12 +35,16 @@ const slices = 4;
 export function purgeVersions(
   batch: RowBatch,
   shard: KeyRange,
-  purge: Purge,
+  purge: PurgeSlice,
   isBounded: boolean,
 ): Uint8Array | undefined {
   const budget = budgetOf(slices);
+  const { span, untilMicros } = purge;
   return walkSelection(shard, purge, budget, {
-    visit: (keys) => purgeKeys(batch, keys, budget, isBounded),
+    visit: (keys) =>
+      untilMicros !== undefined && equalBytes(keys.start, span.start)
+        ? purgeLongChain(batch, keys.keyspace, keys.start, untilMicros)
+        : purgeKeys(batch, keys, budget, isBounded),
     ...new VersionReader(batch, shard.keyspace).probe,
   });
 }
@@ -103,23 +115,36 @@ function purgeKeys(
 
 /**
  * Purges a key whose versions may not fit into one command.
+ * @param untilMicros - the first later version counts as the newest, because it holds the last earlier row
  * @returns the key at which to continue
  */
-function purgeLongChain(batch: RowBatch, keyspace: number, key: Uint8Array): Uint8Array {
+function purgeLongChain(
+  batch: RowBatch,
+  keyspace: number,
+  key: Uint8Array,
+  untilMicros?: number,
+): Uint8Array {
   const versions: SavedVersion[] = [];
   const reader = new VersionReader(batch, keyspace);
-  const last = reader.walkChain({ key, isNewestFirst: true }, budgetOf(slices), (saved) =>
-    versions.push(saved),
-  );
-  purgeNewest(batch, keyspace, versions);
+  const next = untilMicros === undefined ? undefined : reader.first({ key, oldestMicros: untilMicros + 1 });
+  const chain = { key, newestMicros: next?.micros ?? Number.POSITIVE_INFINITY, isNewestFirst: true };
+  const last = reader.walkChain(chain, budgetOf(slices), (saved) => versions.push(saved));
+  const kind = next?.decode().kind;
+  purgeNewest(batch, keyspace, versions, kind && (kind === "put" || kind === "touch"));
   return last === undefined ? keyAfter(key) : key;
 }
 
 /**
  * @param versions - the newest versions of one key, newest first
+ * @param exists - whether the key has a row after them. Default: whether it has a live row.
  * @returns the size of the key's live row
  */
-function purgeNewest(batch: RowBatch, keyspace: number, versions: readonly SavedVersion[]): number {
+function purgeNewest(
+  batch: RowBatch,
+  keyspace: number,
+  versions: readonly SavedVersion[],
+  exists?: boolean,
+): number {
   const [newest] = versions;
   const oldest = versions.at(-1);
   if (newest === undefined || oldest === undefined) return 0;
@@ -129,7 +154,7 @@ function purgeNewest(batch: RowBatch, keyspace: number, versions: readonly Saved
   );
   const live = batch.get("data", dataKey(keyspace, newest.encodedKey()));
   for (const saved of versions) {
-    if (saved === newest && live !== undefined) saved.erasePrevious(batch);
+    if (saved === newest && (exists ?? live !== undefined)) saved.erasePrevious(batch);
     else saved.erase(batch);
   }
   return live?.length ?? 0;

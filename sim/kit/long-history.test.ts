@@ -148,3 +148,30 @@ it.for(["range", "hash"] as const)(
     expect((await writer.history({ prefix: "hot" }).toArray()).map(({ key }) => key)).toEqual(["hotter"]);
   },
 );
+
+it.for(["range", "hash"] as const)(
+  "R138: a purge ends although its key in a %s keyspace gets versions faster than it erases them",
+  { tags: ["slow"] },
+  async (partition) => {
+    await using cluster = await startTestCluster({ partition, shards: 1 });
+    const kv = cluster.client();
+    const increment = (length: number) => Promise.all(Array.from({ length }, () => kv.increment("hot")));
+    await increment(4_000);
+    const [old] = await kv.history("hot", { limit: 1 }).toArray();
+    // A request then has time for one slice.
+    cluster.network({ delay: "40ms" });
+    const url = `${(await cluster.leaderOf("hot")).url}/v1/scan?prefix=hot&purge=true&timeout=`;
+    await kv.delete("hot");
+    let cursor: string | null = "";
+    for (let requests = 0; cursor !== null; requests++) {
+      expect(requests).toBeLessThan(8);
+      const query: string = cursor === "" ? "400ms" : `250ms&cursor=${cursor}`;
+      const response = await cluster.fetch(url + query, { method: "DELETE" });
+      expect(response.status).toBe(200);
+      ({ cursor } = (await response.json()) as { cursor: string | null });
+      await increment(1_100);
+      expect(await kv.get("hot", { at: old?.time })).toBeNull();
+    }
+    expect(await kv.history("hot", { until: old?.time }).toArray()).toEqual([]);
+  },
+);

@@ -1,5 +1,12 @@
 import { expect, it } from "vitest";
-import { encodeCommitStep, encodePurge, keyAfter, type Purge, stepMinClusterVersion } from "#proto";
+import {
+  encodeCommitStep,
+  encodePurge,
+  encodePurgeRequest,
+  keyAfter,
+  type Purge,
+  stepMinClusterVersion,
+} from "#proto";
 import { ReplicaFixture } from "../../testing/replica-fixture.ts";
 
 const dayMs = 86_400_000;
@@ -27,6 +34,12 @@ it("R11: the purge of results and its check keep their bytes, and need cluster v
   const check = { kind: "check_purge", revision: 7 } as const;
   const hex = [purge, encodeCommitStep(check)].map((bytes) => Buffer.from(bytes).toString("hex"));
   expect(hex).toEqual(["964fc4016bc4026b00c0c3c3", "920607"]);
+  const slice = { ...only(Buffer.from("k")), untilMicros: 7 };
+  const bounded = [commandOf(slice), encodePurgeRequest({ shard: 1, version: 2, keyspace: 3, ...slice })];
+  expect(bounded.map((bytes) => Buffer.from(bytes).toString("hex"))).toEqual([
+    "974fc4016bc4026b00c0c3c307",
+    "97010203c4016bc4026b00c007",
+  ]);
   expect(new ReplicaFixture().machine.checkClusterVersion(purge, 10)).toContain("needs cluster version 11");
   expect(stepMinClusterVersion(check)).toBe(11);
 });

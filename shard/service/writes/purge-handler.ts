@@ -71,6 +71,7 @@ export class PurgeHandler {
           ...request,
           erasesCopies: hasFeature(version, "purgedCopies"),
           erasesResults: hasFeature(version, "lastingKeys"),
+          untilMicros: hasFeature(version, "boundedPurges") ? request.untilMicros : undefined,
         }),
       resultOf: (applied) => applied as PurgeApplied,
     };

@@ -2,7 +2,7 @@
  * `purge=true` on a delete: after the delete, the versions of its keys are erased too.
  * @module
  */
-import { type Attribution, gates, hasFeature, noAttribution, noBytes } from "#proto";
+import { type Attribution, gates, hasFeature, noAttribution, noBytes, timeMicrosMax } from "#proto";
 import type { PurgeIntent, PurgeOutcome, Router } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem } from "../../api/problem.ts";
@@ -16,6 +16,8 @@ export interface PurgeOptions {
 
 /** The first character of a cursor into the purge. No cursor of the delete before it has that. */
 const marker = "~";
+/** Within a key's versions, the marker is followed by `untilMicros` and a dot (`gates.boundedPurges`). */
+const timePattern = /^~(?:(\d{1,16})\.)?/;
 /** A purge gets at least this long, even if its delete has taken the whole timeout. */
 const purgeMsMin = 250;
 
@@ -62,17 +64,21 @@ export function unfinishedPurge(outcome: PurgeOutcome): Problem {
 
 /** After a failure, the caller gets the result of its delete now, and meets the error when it continues. */
 export function purgeCursorAfter(outcome: PurgeOutcome): string | null {
-  const rest = outcome.kind === "failed" ? noBytes : outcome.rest;
-  return rest === undefined ? null : marker + cursorOf(rest);
+  if (outcome.kind === "failed") return marker + cursorOf(noBytes);
+  const { rest, untilMicros } = outcome;
+  if (rest === undefined) return null;
+  return `${marker}${untilMicros === undefined ? "" : `${untilMicros}.`}${cursorOf(rest)}`;
 }
 
 /**
  * @returns where the purge continues; undefined while the delete does.
  * @throws Problem bad_parameter
  */
-export function readPurgeCursor(query: Query): Uint8Array | undefined {
+export function readPurgeCursor(query: Query): Pick<PurgeIntent, "from" | "untilMicros"> | undefined {
   const cursor = query.take("cursor");
   if (cursor?.startsWith(marker) !== true) return undefined;
   if (query.take("purge") !== true) throw badParameter("cursor", "belongs to a request with purge=true");
-  return positionOf(cursor.slice(marker.length));
+  const [head = marker, time] = timePattern.exec(cursor) ?? [];
+  const untilMicros = time === undefined ? undefined : Math.min(Number(time), timeMicrosMax);
+  return { from: positionOf(cursor.slice(head.length)), untilMicros };
 }

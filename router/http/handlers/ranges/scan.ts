@@ -91,13 +91,13 @@ export class ScanHandler {
     const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
     rejectBody(exchange, "a range delete takes no body: put prefix, start and end in the query");
     checkSelector(query, "delete");
-    const from = readPurgeCursor(query);
+    const position = readPurgeCursor(query);
     let purge: PurgeRequest | undefined;
     if (query.take("purge") === true) {
       const keys = readBounds(query);
       authoriseRange(permissions, "admin", keys);
-      purge = new PurgeRequest(this.#options, { keyspace, keys, from, timeoutMs });
-      if (from !== undefined) {
+      purge = new PurgeRequest(this.#options, { keyspace, keys, ...position, timeoutMs });
+      if (position !== undefined) {
         const isHeld = exchange.audit?.holds(() => this.#delete(exchange)) === true;
         return isHeld ? undefined : this.#continuePurge(exchange, purge);
       }

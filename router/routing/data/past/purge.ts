@@ -9,12 +9,14 @@ import {
   compareBytes,
   encodePurgeRequest,
   equalBytes,
+  hasFeature,
   isVacancy,
   keyAfter,
   kvMethods,
   noBytes,
   type Purge,
   type PurgeResponse,
+  type PurgeSlice,
   purgeMethod,
   readPurgeResponse,
 } from "#proto";
@@ -37,16 +39,25 @@ export interface PurgeIntent {
   readonly keys: Uint8Array | KeyRange;
   /** The `rest` of an earlier outcome. */
   readonly from?: Uint8Array | undefined;
+  /** The `untilMicros` of that outcome. */
+  readonly untilMicros?: number | undefined;
   readonly timeoutMs: number;
 }
 
 /** A purge may be repeated. `rest` is set if the time ended first. It fails only without any progress. */
-export type PurgeOutcome = { readonly kind: "purged"; readonly rest: Uint8Array | undefined } | Failure;
+export type PurgeOutcome =
+  | {
+      readonly kind: "purged";
+      readonly rest: Uint8Array | undefined;
+      /** Set if `rest` is a key whose purge has begun. Its later versions stay. */
+      readonly untilMicros?: number | undefined;
+    }
+  | Failure;
 
 export function* purge(
   context: Context,
   keyspace: KeyspaceRoutes,
-  { keys, from = noBytes, timeoutMs }: PurgeIntent,
+  { keys, from = noBytes, untilMicros: earlierMicros, timeoutMs }: PurgeIntent,
   isClosed: () => boolean,
 ): Procedure<PurgeOutcome> {
   const deadlineMs = context.clock.nowMs() + timeoutMs;
@@ -56,10 +67,11 @@ export function* purge(
   const { span, inSlots } = selectionOf(keyspace, isOneKey ? keys.start : keys);
   // `from` comes from a client's cursor, which must not reach other keys.
   let start = compareBytes(from, span.start) > 0 ? from : span.start;
+  let untilMicros = equalBytes(start, from) ? earlierMicros : undefined;
   for (let hasProgress = false; ; ) {
     const fenced = fenceFailure(context.cache);
-    if (fenced !== undefined) return hasProgress ? { kind: "purged", rest: start } : fenced;
-    const slice = { span: { ...span, start }, inSlots };
+    if (fenced !== undefined) return hasProgress ? { kind: "purged", rest: start, untilMicros } : fenced;
+    const slice = { span: { ...span, start }, inSlots, untilMicros };
     const response = yield* wait<PurgeResponse | Failure>((done) => {
       new PurgeCall(context, keyspace, slice, Math.min(leftMs(), callMsMax), done).advance();
     });
@@ -69,12 +81,16 @@ export function* purge(
       // A slow follower delays a purge once for each shard, and not once for each slice.
       if (rest === undefined || cache.lookup(keyspace, rest) !== cache.lookup(keyspace, start))
         yield* awaitReplicas(context, keyspace, start);
+      // The shard's clock is past the key's delete, and so past every version that must be erased.
+      const isWithinKey = rest !== undefined && equalBytes(rest, start);
+      const isBounded = isWithinKey && hasFeature(context.clusterVersion(), "boundedPurges");
+      untilMicros = isBounded ? (untilMicros ?? response.clockMicros) : undefined;
       // The response must arrive before the caller's timeout, or its next request would start over (R138).
-      if (rest === undefined || leftMs() < timeoutMs / 2) return { kind: "purged", rest };
+      if (rest === undefined || leftMs() < timeoutMs / 2) return { kind: "purged", rest, untilMicros };
       start = rest;
       hasProgress = true;
     } else if (leftMs() <= 0 || isClosed() || response.code === "too_busy" || response.isOverWaitBudget) {
-      return hasProgress ? { kind: "purged", rest: start } : response;
+      return hasProgress ? { kind: "purged", rest: start, untilMicros } : response;
     }
   }
 }
@@ -120,12 +136,12 @@ export function selectionOf(keyspace: KeyspaceRoutes, keys: PurgeIntent["keys"])
 /** Has one slice applied by the leader of the shard that holds its start. */
 class PurgeCall extends ReplicaReadCall<PurgeResponse> {
   readonly method: number = purgeMethod;
-  readonly #slice: Purge;
+  readonly #slice: PurgeSlice;
 
   constructor(
     context: Context,
     keyspace: KeyspaceRoutes,
-    slice: Purge,
+    slice: PurgeSlice,
     timeoutMs: number,
     done: (outcome: PurgeResponse | Failure) => void,
   ) {
