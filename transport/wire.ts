@@ -49,6 +49,8 @@ export interface ServerWire extends Wire {
 export interface Denial {
   readonly operation: "publish" | "subscription";
   readonly subject: string;
+  /** The server's URL, as it was configured. */
+  readonly server: string;
 }
 
 /** How often a denied operation is tried again, so that a corrected permission needs no restart. */

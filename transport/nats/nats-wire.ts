@@ -343,7 +343,7 @@ class NatsWire implements ServerWire {
 
   #onError(error: Error): void {
     if (error instanceof errors.PermissionViolationError)
-      this.#onDenied({ operation: error.operation, subject: error.subject });
+      this.#onDenied({ operation: error.operation, subject: error.subject, server: this.server });
     const nowMs = performance.now();
     if (nowMs < this.#nextErrorLogMs) return;
     this.#nextErrorLogMs = nowMs + errorLogEveryMs;

@@ -11,7 +11,7 @@ it("R129: a denial of the idle bulk lane is found, and reported until NATS allow
   let publishes = 0;
   const publish = (subject: string): boolean => {
     publishes += 1;
-    if (isDenied) check.record({ operation: "publish", subject });
+    if (isDenied) check.record({ operation: "publish", subject, server: "a" });
     return true;
   };
   const server = { publish, subscribe: () => () => {}, close: async () => {} } as unknown as ServerWire;
@@ -46,12 +46,14 @@ it.each([
     const clock = new VirtualClock();
     const check = new PermissionCheck(clock);
     const wire = {
+      server: "a",
       publish: (probe: string): boolean => {
-        if (probe.startsWith(denied)) check.record({ operation: "publish", subject: probe }, wire);
+        if (probe.startsWith(denied))
+          check.record({ operation: "publish", subject: probe, server: "a" }, wire);
         return true;
       },
     };
-    check.record({ operation, subject }, wire);
+    check.record({ operation, subject, server: "a" }, wire);
     expect(check.isCutOff()).toBe(want);
     clock.advance(3 * deniedRetryMs);
     expect(check.isCutOff()).toBe(false);

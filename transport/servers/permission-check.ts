@@ -1,7 +1,7 @@
 import type { Cancel, Clock } from "#runtime";
 import { encodeJoinPacket, kindResponse } from "../mesh/join.ts";
 import { destinationOf, isBulkSubject, joinAddress, packetSubject, sourceOf } from "../mesh/subjects.ts";
-import { type Denial, deniedRetryMs, type Wire } from "../wire.ts";
+import { type Denial, deniedRetryMs, type ServerWire } from "../wire.ts";
 import type { MovableWire } from "./movable-wire.ts";
 
 /** NATS confirms no permission. A denial has ended if this many retries have caused no error. */
@@ -30,17 +30,18 @@ export class PermissionCheck {
   }
 
   /** @param mainWire - carries the probe that shows whether a denied publish concerns all destinations */
-  record(denial: Denial, mainWire?: Pick<Wire, "publish">): void {
-    const { operation, subject } = denial;
+  record(denial: Denial, mainWire?: Pick<ServerWire, "publish" | "server">): void {
+    const { operation, subject, server } = denial;
     const atMs = this.#clock.nowMs();
     this.#last.set(`${operation} ${isBulkSubject(subject)}`, { ...denial, atMs });
-    if (isBulkSubject(subject)) return;
+    // The selector also tries other servers, whose permissions do not limit the process (R109).
+    if (isBulkSubject(subject) || server !== mainWire?.server) return;
     const destination = destinationOf(subject);
     const self = sourceOf(subject);
     if (operation === "publish" ? destination === self : destination !== joinAddress) this.#cutOffMs = atMs;
     else if (operation === "publish" && atMs - this.#mainProbeMs >= mainProbeGapMs) {
       this.#mainProbeMs = atMs;
-      mainWire?.publish(subject.split(".").with(2, self).join("."), ignoredPacket);
+      mainWire.publish(subject.split(".").with(2, self).join("."), ignoredPacket);
     }
   }
 
