@@ -57,10 +57,27 @@ describe("R140: a node that keeps failing", () => {
     const { cluster, victim, restart, failures } = fixture();
     for (const name of [victim, victim, ...names]) restart(name, "stop");
     cluster.until("the node is drained", () => cluster.admin("nodes.drain", { name: victim }).kind === "ok");
-    restart(victim, "crash");
-    cluster.run(5_000);
-    cluster.admin("nodes.undrain", { name: victim });
-    cluster.run(1_000);
+    cluster.crash(victim);
+    cluster.run(3_000);
+    cluster.start(victim, { undrain: true });
+    cluster.until(`${victim} leads`, () => cluster.node(victim).shards.ledShards().length > 0);
     expect(names.map(failures)).toEqual([undefined, undefined, undefined]);
+  });
+
+  it("is one that falls silent alone, and not one that loses NATS with all others", () => {
+    const { cluster, victim, failures } = fixture();
+    for (let outageMs = 1_300; outageMs <= 1_900; outageMs += 100) {
+      cluster.network.stopServer();
+      cluster.run(outageMs);
+      cluster.network.startServer();
+      cluster.run(6_130);
+    }
+    expect(names.map(failures)).toEqual([undefined, undefined, undefined]);
+    const loner = cluster.node(victim).placement.leads ? names.find((name) => name !== victim)! : victim;
+    cluster.network.isolate(loner);
+    cluster.run(5_000);
+    cluster.network.heal();
+    cluster.run(3_000);
+    expect(failures(loner)).toBe(1);
   });
 });

@@ -1,4 +1,4 @@
-import { hasFeature } from "#proto";
+import { hasFeature, type NodeId } from "#proto";
 import { type Checker, settledAfterMs, unsteadyShards } from "../model/model.ts";
 import { sameLabels } from "../state/apply/nodes.ts";
 import { isNewerDescriptor } from "../state/apply/shards.ts";
@@ -40,13 +40,19 @@ export const recordNodes: Checker = (model) => {
 
 /**
  * Records the return of a node from a failure, before the node has settled and could get leaders (R140). The
- * absence of a node that is drained or leaving is planned.
+ * absence of a node that is drained or leaving is planned, also if its drain ends at its return.
  */
-export const recordFailures: Checker = ({ state, nodes, nowMs }) => {
+export const recordFailures: Checker = ({ state, nodes, nowMs, wallMicros }) => {
   if (!hasFeature(state.cluster?.version, "nodeFailures")) return [];
+  const wasJustDrained = (id: NodeId): boolean =>
+    [...state.jobs.values()].some(
+      ({ kind, node, startedMicros }) =>
+        kind === "undrain" && node === id && wallMicros - startedMicros < settledAfterMs * 1000,
+    );
   return [...nodes.values()].flatMap(({ row, reported }): Command[] => {
     if (reported?.returnReport === undefined || nowMs - reported.sinceMs >= settledAfterMs) return [];
-    if (row.membership !== "active" || row.failures?.report === reported.returnReport) return [];
+    if (row.membership !== "active" || wasJustDrained(row.id)) return [];
+    if (row.failures?.report === reported.returnReport) return [];
     return [{ name: "node.failed", id: row.id, report: reported.returnReport }];
   });
 };

@@ -25,7 +25,7 @@ export interface ReportedNode {
   readonly lastSeenMs: number;
   /** Since when the node has reported without a gap, on the monotonic clock. */
   readonly sinceMs: number;
-  /** Identifies the report at `sinceMs`, if that has ended a silence which the node had not announced. */
+  /** Identifies the report at `sinceMs`, if that has ended a failure of the node (R140). */
   readonly returnReport?: string | undefined;
   /** The latest offsets of its wall clock from the leader's monotonic clock, in µs, oldest first. */
   readonly clockOffsets: readonly number[];
@@ -55,6 +55,8 @@ export interface ReportedNode {
 
 interface StoredNode extends ReportedNode {
   readonly replicas: Map<GroupId, ReplicaReport>;
+  /** When the last report arrived that was over half of `gapMs` after its predecessor. */
+  readonly lastLateMs: number | undefined;
 }
 
 export interface ReportedReplica {
@@ -144,7 +146,9 @@ export class ReportStore {
     if (!isSameDamage) this.touch(node);
     const offset = report.wallMicros - Math.round(receivedMs * 1000);
     const steady = same !== undefined && nowMs - same.lastSeenMs <= gapMs;
-    const hasFailed = !steady && previous !== undefined && previous.isStopping !== true;
+    const isUnannounced = !steady && previous !== undefined && previous.isStopping !== true;
+    const hasFailed = isUnannounced && !(same && this.#wereMostLate(same.lastSeenMs, nowMs, gapMs));
+    const isLate = previous !== undefined && nowMs - previous.lastSeenMs > gapMs / 2;
     const returnReport = hasFailed ? `${boot} ${report.sequence}` : undefined;
     const replicas = previous?.replicas ?? new Map<GroupId, ReplicaReport>();
     this.#nodes.set(node, {
@@ -152,6 +156,7 @@ export class ReportStore {
       sequence: report.sequence,
       info,
       lastSeenMs: nowMs,
+      lastLateMs: isLate ? nowMs : previous?.lastLateMs,
       sinceMs: steady ? same.sinceMs : nowMs,
       returnReport: steady ? same.returnReport : returnReport,
       clockOffsets: [...(same?.clockOffsets ?? []), offset].slice(-clockSamples),
@@ -196,6 +201,18 @@ export class ReportStore {
     }
     if (changed || report.replicas.length === 0) return { wantFull: false, changed };
     return { wantFull: false, changed: true, ...(isOnlyTraffic && { isOnlyTraffic }) };
+  }
+
+  /**
+   * Whether the reports of most nodes have been late after `sinceMs`. The network or this leader has failed
+   * then, and not the nodes (R140). One outage delays each node's report by a different time, so half of
+   * `gapMs` is enough.
+   */
+  #wereMostLate(sinceMs: number, nowMs: number, gapMs: number): boolean {
+    const late = [...this.#nodes.values()].filter(
+      ({ lastSeenMs, lastLateMs = sinceMs }) => nowMs - lastSeenMs > gapMs / 2 || lastLateMs > sinceMs,
+    );
+    return 2 * late.length > this.#nodes.size;
   }
 
   #index(node: NodeId, group: GroupId, report: ReplicaReport | undefined): void {

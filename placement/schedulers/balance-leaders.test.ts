@@ -3,7 +3,7 @@ import { gates } from "#proto";
 import type { Model } from "../model/model.ts";
 import type { ReportedNode } from "../model/reports.ts";
 import { complete } from "../model/steps.ts";
-import type { NodeRow } from "../state/records.ts";
+import type { JobRow, NodeRow } from "../state/records.ts";
 import { MachineFixture } from "../testing/machine-fixture.ts";
 import { modelOf } from "../testing/model-fixture.ts";
 import { balanceLeaders } from "./balance-leaders.ts";
@@ -62,6 +62,21 @@ it("R140: the count of a node's failures is bounded, decays, and takes each retu
   };
   expect([..."aabcdef"].map((report) => fail(report, 1))).toEqual([1, 1, 2, 3, 4, 5, 5]);
   expect([fail("g", 32), fail("h", 200)]).toEqual([4, 1]);
+});
+
+it("balancing waits for a requested rebalance, until a node is undrained", () => {
+  const model = modelOf(
+    3,
+    [1, 2, 3].map((id) => ({ id, on: [1, 2, 3] })),
+  );
+  const job = { reason: "", shards: [], total: 0, tasks: [], startedMicros: model.wallMicros };
+  const rebalance: JobRow = { ...job, id: 5, kind: "rebalance", plan: "p", state: "running" };
+  const afterUndrain = (id: number): number => {
+    const undrain: JobRow = { ...job, id, kind: "undrain", node: 3, state: "done" };
+    const jobs = new Map([rebalance, undrain].map((row) => [row.id, row]));
+    return complete(balanceLeaders({ ...model, state: { ...model.state, jobs } })).length;
+  };
+  expect([afterUndrain(4), afterUndrain(6)]).toEqual([0, 2]);
 });
 
 it("a leader stays while it sends a snapshot", () => {

@@ -101,13 +101,13 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
 
 /**
  * Whether a requested rebalance is running, whose plan has chosen the leaders. It can take hours, so
- * balancing does not wait for it once a node has returned, which would otherwise lead nothing until then.
+ * balancing does not wait for it once a node has returned or has been undrained. That node would otherwise
+ * lead nothing until then.
  */
 function awaitsRequestedPlan({ state, nodes, nowMs, wallMicros }: Model): boolean {
-  const job = [...state.jobs.values()].find(
-    (row) => row.kind === "rebalance" && row.state === "running" && !isAutomatic(row),
-  );
-  if (job === undefined) return false;
+  const jobs = [...state.jobs.values()];
+  const job = jobs.find((row) => row.kind === "rebalance" && row.state === "running" && !isAutomatic(row));
+  if (job === undefined || jobs.some(({ kind, id }) => kind === "undrain" && id > job.id)) return false;
   const startedMs = nowMs - (wallMicros - job.startedMicros) / 1000;
   return ![...nodes.values()].some(({ reported }) => reported !== undefined && reported.sinceMs > startedMs);
 }
