@@ -1,7 +1,8 @@
 // @module-tag slow
 import { expect, it, vi } from "vitest";
-import type { Kvorum } from "#client";
+import { Kvorum } from "#client";
 import { startTestCluster } from "./mod.ts";
+import type { Cluster } from "./test-cluster.ts";
 
 /** Opens one handle of each kind. `ends` has the loops that must end with the client. */
 async function openAll(kv: Kvorum, handler: () => unknown) {
@@ -113,8 +114,9 @@ it.each(["returns", "completes"])(
   "with a hanging cluster, close leaves a job that %s after 2 s",
   async (end) => {
     await using cluster = await startTestCluster({ nodes: 1 });
-    using warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
-    const kv = cluster.client();
+    const warn = vi.fn();
+    const { fetch, seams } = (cluster as Cluster).clientSeams();
+    const kv = new Kvorum({ url: cluster.nodes[0]!.url, fetch, seams: { ...seams!, warn } });
     const ended: string[] = [];
     await kv.queue("jobs").add("");
     const working = kv.queue("jobs").work(async (job) => {

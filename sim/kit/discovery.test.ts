@@ -117,11 +117,12 @@ it("the checks catch a client that trusts an address after its probe", { tags: [
 it("R137: a client waits for its cluster while all its addresses lead to another one", async () => {
   await using ours = (await startTestCluster({ seed: 1, nodes: 1, shards: 1 })) as Cluster;
   await using theirs = (await startTestCluster({ seed: 2, nodes: 1, shards: 1 })) as Cluster;
-  using warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  const warn = vi.fn();
   let current = ours;
   const fetch = (url: string, init: RequestInit): Promise<Response> => current.fetch(url, init);
   const urls = ours.nodes.map(({ url }) => url);
-  const kv = new Kvorum({ ...ours.clientSeams(), urls, discovery: true, token, fetch });
+  const seams = { ...ours.clientSeams().seams!, warn };
+  const kv = new Kvorum({ seams, urls, discovery: true, token, fetch });
   for (let i = 0; i < 3; i++) await kv.put("a", "first");
   const own = await ours.client().admin.getCluster();
   const other = await theirs.client().admin.getCluster();
