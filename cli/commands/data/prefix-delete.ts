@@ -18,6 +18,8 @@ type Page = Received<"DeletedRange">;
 const purgeMarker = "~";
 /** The highest `limit` of `/v1/history`. */
 const changesMax = 10_000;
+/** A page that times out loses its count, so it gets longer than the pages of other commands. */
+const limitFactor = 3;
 
 interface Selection {
   readonly prefix: string;
@@ -90,7 +92,7 @@ export class PrefixDelete {
   async #next(): Promise<void> {
     this.#checkInterrupt();
     const wasPurging = this.#isPurging;
-    this.#last = await this.#pager.page((limitMs) => this.#send(limitMs));
+    this.#last = await this.#pager.page((limitMs) => this.#send(limitFactor * limitMs));
     this.#deleted += Number(this.#last.deleted);
     if (this.#isPurging && !wasPurging) this.#progress.start("erasing the history:", 0, "page");
     else this.#progress.advance(wasPurging ? 1 : Number(this.#last.deleted));

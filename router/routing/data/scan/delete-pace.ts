@@ -24,8 +24,11 @@ const commandMs = 15;
  */
 const pauseShare = 0.5;
 const pauseMsMax = 10;
-/** No command starts after this share of the timeout, once there is progress to report. */
-const sendingShare = 0.9;
+/**
+ * No command starts after this share of the timeout, once there is progress to report. A busy replica can
+ * take ten times as long for one command as for the others, and a command that times out loses the count.
+ */
+const sendingShare = 0.5;
 const outOfTime: Failure = {
   kind: "failed",
   code: "timeout",

@@ -76,7 +76,7 @@ describe("a range delete", () => {
 
   it("reports where it stopped when time runs out", () => {
     const keys = new Keys(..."abcdefghijklmnop");
-    keys.pageMs = 300;
+    keys.pageMs = 150;
     expect(keys.deleteAll()).toMatchObject({ deleted: 12, rest: Buffer.from("m") });
     expect(keys.left).toEqual([..."mnop"]);
   });
@@ -153,9 +153,9 @@ describe("R90: a large range delete without slices", () => {
     expect(result).toMatchObject({ most: 6, outcome: { deleted: 1_024 } });
   });
 
-  it("R24: sends no command that could time out, and reports its progress", () => {
-    const { clock, result } = deleteRound(() => 10, 52);
-    clock.advance(52);
+  it("R24: leaves half of the timeout to its last command, and reports its progress", () => {
+    const { clock, result } = deleteRound(() => 10, 92);
+    clock.advance(92);
     expect(result.outcome).toMatchObject({ kind: "range_deleted", deleted: 640, rest: noBytes });
   });
 });
