@@ -145,6 +145,7 @@ const provocations: Readonly<Record<string, (operation: DocumentedOperation) => 
     path: `${example(operation).path.split("?")[0]}?nonsense=1`,
   }),
   forbidden: (operation) => ({ ...example(operation), headers: { host: "elsewhere.example" } }),
+  misdirected: (operation) => withHeaders(operation, { "kvorum-cluster": "0".repeat(32) }),
   uri_too_long: (operation) => ({ ...example(operation), path: `${operation.path}?${long}` }),
   headers_too_large: (operation) => ({ ...example(operation), headers: { "x-long": long } }),
   not_implemented: (operation) => {
