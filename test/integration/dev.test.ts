@@ -74,22 +74,26 @@ it("dev from nothing: 16 shards of three voters, every node reads every node's w
     });
   }
 
-  const listed = await kvorum(["shards", "--json", "--url", n2.url], folder);
-  expect(listed).toMatchObject({ code: 0 });
-  const shards: ShardView[] = listed.out
-    .trimEnd()
-    .split("\n")
-    .map((line) => JSON.parse(line));
+  // A busy machine can cause an election at any time.
+  const shards = await until("every shard is healthy, and every node leads some", async () => {
+    const listed = await kvorum(["shards", "--json", "--url", n2.url], folder);
+    expect(listed).toMatchObject({ code: 0 });
+    const all: ShardView[] = listed.out
+      .trimEnd()
+      .split("\n")
+      .map((line) => JSON.parse(line));
+    expect(new Set(all.map(({ health }) => health))).toEqual(new Set(["healthy"]));
+    expect([...leadersPerNode(all).keys()].sort()).toEqual(["n1", "n2", "n3"]);
+    return all;
+  });
   expect(shards).toHaveLength(16);
   for (const shard of shards) {
     expect(new Set(shard.replicas.map(({ node }) => node))).toEqual(new Set(["n1", "n2", "n3"]));
     expect(shard.replicas.every(({ role }) => role === "voter")).toBe(true);
-    expect(shard.health).toBe("healthy");
   }
   printFigure(
     `leaders: ${[...leadersPerNode(shards)].map(([name, count]) => `${name} ${count}`).join(", ")}`,
   );
-  expect([...leadersPerNode(shards).keys()].sort()).toEqual(["n1", "n2", "n3"]);
   expect(await n3.json("/v1/admin/keyspaces")).toMatchObject({
     items: [{ partition: "hash", history_ms: 86_400_000 }],
   });
