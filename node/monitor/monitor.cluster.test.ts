@@ -141,7 +141,7 @@ describe("what placement gives the dashboard", () => {
     const preview = (): ApiType<"Plan"> =>
       body<"Plan">(cluster, "nodes.drain", { name: "n1", dry_run: true });
     const outdated = preview();
-    cluster.admin("nodes.patch", { name: "n2", weight: 2 });
+    cluster.admin("nodes.patch", { name: "n2", labels: { rack: "a" } });
     expect(cluster.admin("nodes.drain", { name: "n1", plan: outdated.plan }).code).toBe("conflict");
     expect(cluster.node("n1").placement.status.membership).toBe("active");
 
