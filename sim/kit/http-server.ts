@@ -39,8 +39,9 @@ export class SocketlessServer {
 
   constructor({ name, process, front, random, clock }: SocketlessServerOptions) {
     const isReady = (): boolean => process.ready();
-    // Placement confirms a change of a token only after every node has fetched it.
-    process.services.tokens.start();
+    // Placement confirms a change of a token only after every node has fetched it. This server checks no
+    // token, so it is ready without them.
+    process.services.tokens.start(0);
     this.#server = new HttpServer({
       name,
       version: "test",

@@ -71,9 +71,12 @@ export class TokenSync {
     return this.#options.clock.nowMs() - this.#confirmedAtMs;
   }
 
-  /** Call once, before the process accepts clients. A process without listeners needs no table. */
-  start(): void {
-    this.#unreadyUntilMs = this.#options.clock.nowMs() + readinessWaitMs;
+  /**
+   * Call once, before the process accepts clients. A process without listeners needs no table.
+   * @param waitMs - how long the process is not ready without a table
+   */
+  start(waitMs: number = readinessWaitMs): void {
+    this.#unreadyUntilMs = this.#options.clock.nowMs() + waitMs;
     this.#poll();
   }
 
