@@ -45,7 +45,7 @@ it("a started node gets no leader while one of its voters is behind, for at most
   expect([10_000, 60_000].map((upMs) => transfers(upMs, 10_000))).toEqual([0, 5]);
 });
 
-it("R140: a node that has failed three times gets leaders after 27 s, whoever leads placement", () => {
+it("R140: a node that has failed three times gets leaders after 27 s, under any placement leader", () => {
   const { wallMicros } = modelOf(1, []);
   const after = (upMs: number, returnedMs = upMs): number =>
     transfers(upMs, 0, { count: 3, atMicros: wallMicros - returnedMs * 1000, report: "" });
