@@ -23,6 +23,7 @@ const product = [...raft, ...adapters, ...served];
 const modules: Readonly<Record<string, Module>> = {
   runtime: { imports: [] },
   proto: { imports: [], packages: ["@msgpack/msgpack"] },
+  legacy: { imports: [] },
   "raft/core": { imports: [], packages: ["@msgpack/msgpack"] },
   "raft/host": { imports: ["raft/core", ...adapters] },
   storage: { imports: [] },
@@ -88,6 +89,8 @@ const modules: Readonly<Record<string, Module>> = {
 
 /** Every module may import these two. They import no other module. */
 const open = ["runtime", "proto"];
+/** The only files of the product that import `#legacy`, so that a reader finds every use of an old format. */
+const legacyCallers = ["node/identity/identity.ts", "shard/apply/entry.ts"];
 /** These may import `#client/shared`, although they may not import the client. */
 const sharingWithClient = ["transport", "placement", "router/routing", "router/http", "backup"];
 const testPackages = ["vitest", "fast-check", "vite", "zod", "valibot", "croner"];
@@ -165,6 +168,10 @@ describe("the direction of imports", () => {
     expect(files.flatMap((file) => importsIn(file).flatMap((name) => importViolations(file, name)))).toEqual(
       [],
     );
+  });
+
+  it("each listed caller of #legacy imports it", () => {
+    expect(legacyCallers.filter((file) => !importsIn(file).includes("#legacy"))).toEqual([]);
   });
 
   it("there are no import cycles, including those through types", () => {
@@ -315,6 +322,8 @@ function importViolations(file: string, name: string): string[] {
   // Leaves that commands and the dashboard load without the rest of their module.
   if (/^#proto\/(gates|times|responses)$/.test(name) && ["cli", "backup", "sim", "web"].includes(from))
     return [];
+  if (name === "#legacy" && from !== "legacy")
+    return inTests || legacyCallers.includes(file) ? [] : [`${file} is not a listed caller of #legacy`];
   if (name.startsWith("#")) {
     // Tests may use the fixtures of other modules.
     const entry = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);

@@ -1,3 +1,4 @@
+import { unwrapIdentity } from "#legacy";
 import {
   type Charter,
   type ClusterId,
@@ -11,7 +12,6 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import type { Batch, Engine } from "#storage";
-import { unwrap } from "./legacy-wrapper.ts";
 
 /** The default keyspace and the first state of a new cluster. */
 export interface BootstrapSpec {
@@ -88,7 +88,7 @@ const identityKey = Uint8Array.of(metaTags.node);
 
 /** @throws ProtocolError if the row cannot be decoded */
 export function readIdentity(engine: Engine): Identity | undefined {
-  const value = unwrap(engine.get("meta", identityKey));
+  const value = unwrapIdentity(engine.get("meta", identityKey));
   return value === undefined ? undefined : decodeIdentity(value);
 }
 

@@ -1,5 +1,5 @@
+import { decodeLegacyEntry, legacyEntryFormat } from "#legacy";
 import { ByteWriter, ProtocolError, readU32, readU64 } from "#proto";
-import { decodeLegacyEntry, legacyFormat } from "./legacy-entry.ts";
 
 /** The commands proposed in one turn, and the leader's wall clock at that time, in µs. */
 export interface ShardEntry {
@@ -52,7 +52,7 @@ export function encodeEntry(entry: ShardEntry): Uint8Array {
  * @throws ProtocolError
  */
 export function decodeEntry(data: Uint8Array): ShardEntry {
-  if (data[0] === legacyFormat) return decodeLegacyEntry(data);
+  if (data[0] === legacyEntryFormat) return decodeLegacyEntry(data);
   const stampMicros = readU64(data, 1);
   const separatesWrites = data[0] === separateWritesFormat;
   const keepsJson = separatesWrites || data[0] === jsonCountersFormat;

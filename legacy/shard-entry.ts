@@ -1,7 +1,7 @@
 import { FieldReader } from "#proto";
 
 /** The first byte of a legacy entry, which is a MessagePack array of three elements. */
-export const legacyFormat = 0x93;
+export const legacyEntryFormat = 0x93;
 
 /**
  * Reads a shard's entry in the legacy format. Old logs contain it, but no build writes it any more (R11).

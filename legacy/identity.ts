@@ -10,8 +10,8 @@ const wrapperNames: readonly unknown[] = [
 ];
 
 /** Removes the wrappers of a row. A wrapper holds null if the directory had no identity yet. */
-export function unwrap(row: Uint8Array | undefined): Uint8Array | undefined {
+export function unwrapIdentity(row: Uint8Array | undefined): Uint8Array | undefined {
   const fields = row === undefined ? undefined : decode(row);
   if (!Array.isArray(fields) || !wrapperNames.includes(fields[1])) return row;
-  return unwrap(fields[4] instanceof Uint8Array ? fields[4] : undefined);
+  return unwrapIdentity(fields[4] instanceof Uint8Array ? fields[4] : undefined);
 }

@@ -1,0 +1,7 @@
+/**
+ * Readers of stored formats that no build writes any more. Each turns old bytes into current values.
+ * @module
+ */
+
+export { unwrapIdentity } from "./identity.ts";
+export { decodeLegacyEntry, legacyEntryFormat } from "./shard-entry.ts";
