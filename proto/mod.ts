@@ -29,6 +29,7 @@ export {
 } from "./codec/bytes.ts";
 export { decode, decodeRaw, encode, encodeTransient, FieldReader, ProtocolError } from "./codec/msgpack.ts";
 export { ofWords, readU16, readU32, readU64, writeSorted } from "./codec/numbers.ts";
+export { type Codec, codecOf, type TypeOf } from "./codec/schema.ts";
 export { shortText } from "./codec/short-text.ts";
 export { type DiskCondition, diskConditions } from "./disk-condition.ts";
 export {
@@ -439,7 +440,6 @@ export {
   type SplitHint,
   temperatureOf,
 } from "./placement/reports.ts";
-export { type Codec, codecOf, type TypeOf } from "./placement/schema.ts";
 export { closedText, floorLeadMsMax, openText } from "./rebuild.ts";
 export { asDocument, collectionKeyPattern, documentsOf } from "./responses.ts";
 export {

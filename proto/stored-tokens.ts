@@ -2,7 +2,7 @@
  * Stored tokens: their records and limits, and the messages that distribute them (R83).
  * @module
  */
-import { type Codec, codecOf, type TypeOf } from "./placement/schema.ts";
+import { type Codec, codecOf, type TypeOf } from "./codec/schema.ts";
 import { accessLevels } from "./token-file.ts";
 
 /** Starts the secret of every stored token. */

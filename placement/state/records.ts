@@ -10,7 +10,7 @@ import {
 
 /**
  * The rows of placement's replicated state, and the records that rows and commands share. The order of the
- * fields and all enum values and variant names are stored on disk; see `proto/placement/schema.ts` for the
+ * fields and all enum values and variant names are stored on disk; see `proto/codec/schema.ts` for the
  * notation.
  * @module
  */

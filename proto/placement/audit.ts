@@ -2,7 +2,7 @@
  * The records of the audit log, as routers send them and placement stores them (R84, ADR 54).
  * @module
  */
-import { type Codec, codecOf, type TypeOf } from "./schema.ts";
+import { type Codec, codecOf, type TypeOf } from "../codec/schema.ts";
 
 /** Each type is retained separately, so a flood of one evicts no other. */
 export const auditTypes = ["admin", "data", "denied", "auth"] as const;

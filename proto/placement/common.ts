@@ -1,5 +1,6 @@
 import { readClusterVersion } from "../cluster-version.ts";
 import { ProtocolError } from "../codec/msgpack.ts";
+import { type Field, scalar, type TypeOf } from "../codec/schema.ts";
 import { type DiskCondition, diskConditions } from "../disk-condition.ts";
 import {
   descriptorFields,
@@ -11,7 +12,6 @@ import {
 } from "../keys/shards.ts";
 import { type Frozen, frozenFields, readFrozen } from "../log/merge.ts";
 import { type Settings, storedSettings } from "../settings.ts";
-import { type Field, scalar, type TypeOf } from "./schema.ts";
 
 /**
  * Types that placement's messages, commands and rows share.

@@ -1,6 +1,6 @@
+import { type Codec, codecOf, type TypeOf } from "../codec/schema.ts";
 import type { ReplicaId } from "../ids.ts";
 import type { ReplicaDescriptor } from "../keys/shards.ts";
-import { type Codec, codecOf, type TypeOf } from "./schema.ts";
 
 const schema = {
   ReplicaSite: { replicaId: "positive", nodeId: "positive" },

@@ -1,5 +1,5 @@
+import { type Codec, codecOf, type TypeOf } from "../codec/schema.ts";
 import { type PlacementTypes, placementTypes } from "./common.ts";
-import { type Codec, codecOf, type TypeOf } from "./schema.ts";
 
 /**
  * The records with which nodes that have empty data directories agree on a new cluster (R64).

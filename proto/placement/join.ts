@@ -1,6 +1,6 @@
+import { type Codec, codecOf, type Field, type TypeOf } from "../codec/schema.ts";
 import { decodeRouteTable, encodeRouteTable, type RouteTable } from "../rpc/routes.ts";
 import { type FoundingTypes, foundingTypes } from "./founding.ts";
-import { type Codec, codecOf, type Field, type TypeOf } from "./schema.ts";
 
 /**
  * The messages with which nodes and stateless routers enter a cluster.

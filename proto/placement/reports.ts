@@ -1,3 +1,4 @@
+import { type Codec, codecOf, type Field, type TypeOf } from "../codec/schema.ts";
 import {
   decodeMergeStep,
   encodeMergeStep,
@@ -9,7 +10,6 @@ import {
 import { decodeSplit, encodeSplit, type SplitCommand } from "../log/split.ts";
 import { type PlacementTypes, placementTypes } from "./common.ts";
 import { type ConfContext, decodeConfContext, encodeConfContext } from "./conf-change.ts";
-import { type Codec, codecOf, type Field, type TypeOf } from "./schema.ts";
 
 /**
  * The periodic report of a node, and the placement leader's reply with its orders for that node.

@@ -2,7 +2,7 @@
  * The samples of the dashboard's charts, and the slow requests of a process. They need no quorum.
  * @module
  */
-import { type Codec, codecOf, type TypeOf } from "../placement/schema.ts";
+import { type Codec, codecOf, type TypeOf } from "../codec/schema.ts";
 
 export const diagnosisMethod = 58;
 

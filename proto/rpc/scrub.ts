@@ -1,4 +1,4 @@
-import { type Codec, codecOf, type TypeOf } from "../placement/schema.ts";
+import { type Codec, codecOf, type TypeOf } from "../codec/schema.ts";
 
 /** The RPC method by which the placement leader has a node hash one replica (R106). Needs `gates.scrub`. */
 export const scrubMethod = 18;

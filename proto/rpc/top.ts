@@ -3,7 +3,7 @@
  * @module
  */
 import { fnv1a } from "#runtime";
-import { type Codec, codecOf, type TypeOf } from "../placement/schema.ts";
+import { type Codec, codecOf, type TypeOf } from "../codec/schema.ts";
 
 /** A report has only this many bytes of a key. */
 const keyHeadBytesMax = 256;

@@ -1,7 +1,7 @@
 import { expect, expectTypeOf, it } from "vitest";
-import { decode, encode, ProtocolError } from "../codec/msgpack.ts";
-import { decodeJoinReply, decodeJoinRequest } from "./join.ts";
-import { decodeNodeReport, decodeReportReply } from "./reports.ts";
+import { decodeJoinReply, decodeJoinRequest } from "../placement/join.ts";
+import { decodeNodeReport, decodeReportReply } from "../placement/reports.ts";
+import { decode, encode, ProtocolError } from "./msgpack.ts";
 import { codecOf, type TypeOf } from "./schema.ts";
 
 const schema = {

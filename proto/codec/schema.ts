@@ -1,7 +1,7 @@
-import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { decode, encode, FieldReader, ProtocolError } from "./msgpack.ts";
 
 /**
- * Declarative codecs for placement's records. One declaration gives a record's type, its encoder and its
+ * Declarative codecs for records and messages. One declaration gives a record's type, its encoder and its
  * decoder.
  *
  * A record is encoded as a MessagePack array of its fields in declaration order. Names are not encoded: a
