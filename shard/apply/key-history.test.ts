@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import {
   dataKey,
   decodeCommitResponse,
@@ -477,6 +477,21 @@ describe("key history in a shard (R77)", () => {
     for (let at: Uint8Array | undefined = bytes("k"); at !== undefined; ) at = f.purgeSlice(at, bytes("l"));
     expect(names.filter((key) => f.liveRow(key) !== undefined).length).toBe(0);
     expect(f.versions()).toMatchObject([{ key: "k-live", previous: undefined }]);
+    f.expectSameReplicas();
+  });
+
+  it("R77: a purge looks up no deleted key, and keeps the newest version of a live one", () => {
+    const f = new Fixture();
+    f.setLimits(hourMs);
+    for (const key of ["k1", "k2", "k3"]) f.put(key);
+    for (const key of ["k1", "k3"]) f.write(key, { kind: "delete" });
+    const purge = { span: { start: bytes("k"), end: bytes("l") }, inSlots: undefined, erasesCopies: true };
+    const get = vi.spyOn(OverlayBatch.prototype, "get");
+    f.apply(f.shardOf("k"), encodePurge(purge));
+    const lookups = get.mock.calls.filter(([family]) => family === "data").map(([, row]) => hexOf(row));
+    get.mockRestore();
+    expect(new Set(lookups)).toEqual(new Set([hexOf(dataKey(1, bytes("k2")))]));
+    expect(f.versions()).toMatchObject([{ key: "k2", previous: undefined }]);
     f.expectSameReplicas();
   });
 

@@ -9,7 +9,12 @@ import { needChange } from "./prefetch.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
 
-const unread: LiveRows = { hiddenKeys: [], firstRevision: Number.POSITIVE_INFINITY, rest: undefined };
+const unread: LiveRows = {
+  hiddenKeys: [],
+  firstRevision: Number.POSITIVE_INFINITY,
+  rest: undefined,
+  mayExist: () => true,
+};
 
 /** Purges one slice. It is void if a split or a freeze has preceded it in the log. */
 export function applyPurge(shard: ShardState, purge: PurgeCommand, at: ApplyContext): PurgeApplied {
@@ -60,7 +65,7 @@ function purgeSavedRows(
   if (purge.erasesCopies === true && shard.cuts.count > 0)
     rest = purgeUndoRows(batch, range, endingAt(purge, rest)) ?? rest;
   const slice = { ...endingAt(purge, rest), untilMicros: purge.untilMicros };
-  return purgeVersions(batch, range, slice, shard.budget.isBounded) ?? rest;
+  return purgeVersions(batch, range, slice, live, shard.budget.isBounded) ?? rest;
 }
 
 function endingAt({ span, inSlots }: Purge, end = span.end): Purge {

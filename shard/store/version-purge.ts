@@ -15,6 +15,7 @@ import {
   revisionOfRow,
 } from "#proto";
 import { invariant } from "#runtime";
+import { keyText } from "#storage";
 import type { Budget } from "./budget.ts";
 import { type KeyRange, undoRange } from "./owned-rows.ts";
 import { absentRow, keyOfSaved } from "./past-rows.ts";
@@ -29,6 +30,7 @@ const slices = 4;
 /**
  * Purges a bounded number of rows (R13).
  * @param shard - holds the start of the span
+ * @param live - what `readLiveRows` has found in the span
  * @param isBounded - the live rows that it reads count too (R115)
  * @returns the encoded key at which the span continues; undefined at its end
  */
@@ -36,6 +38,7 @@ export function purgeVersions(
   batch: RowBatch,
   shard: KeyRange,
   purge: PurgeSlice,
+  live: LiveRows,
   isBounded: boolean,
 ): Uint8Array | undefined {
   const budget = budgetOf(slices);
@@ -44,7 +47,7 @@ export function purgeVersions(
     visit: (keys) =>
       untilMicros !== undefined && equalBytes(keys.start, span.start)
         ? purgeLongChain(batch, keys.keyspace, keys.start, untilMicros)
-        : purgeKeys(batch, keys, budget, isBounded),
+        : purgeKeys(batch, keys, live, budget, isBounded),
     ...new VersionReader(batch, shard.keyspace).probe,
   });
 }
@@ -57,16 +60,20 @@ export interface LiveRows {
   readonly firstRevision: number;
   /** The encoded key from which no row was read; undefined at the end of the span. */
   readonly rest: Uint8Array | undefined;
+  /** False if a selected key before `rest` certainly has no live row. */
+  mayExist(key: Uint8Array): boolean;
 }
 
 export function readLiveRows(batch: RowBatch, shard: KeyRange, purge: Purge, watermarkMs: number): LiveRows {
   const hiddenKeys: Uint8Array[] = [];
+  const keys = new Set<string>();
   let firstRevision = Number.POSITIVE_INFINITY;
   const rest = walkLiveRows(batch, shard, purge, budgetOf(1), 0, (key, row) => {
+    keys.add(keyText(key));
     if (expiryOfRow(row) <= watermarkMs) hiddenKeys.push(key);
     else firstRevision = Math.min(firstRevision, revisionOfRow(row));
   });
-  return { hiddenKeys, firstRevision, rest };
+  return { hiddenKeys, firstRevision, rest, mayExist: (key) => keys.has(keyText(key)) };
 }
 
 /**
@@ -89,13 +96,18 @@ export function purgeUndoRows(batch: RowBatch, shard: KeyRange, purge: Purge): U
 function purgeKeys(
   batch: RowBatch,
   keys: KeyRange,
+  live: LiveRows,
   budget: Budget,
   isBounded: boolean,
 ): Uint8Array | undefined {
   const { keyspace } = keys;
   const purgeChain = (versions: SavedVersion[]): void => {
-    const liveBytes = purgeNewest(batch, keyspace, versions.reverse());
-    if (isBounded) budget.spendBytes(liveBytes);
+    const key = versions[0]?.encodedKey();
+    if (key === undefined) return;
+    // Nearly all purged keys are deleted, and in a large range the lookup of each would read the disk.
+    const row = live.mayExist(key) ? batch.get("data", dataKey(keyspace, key)) : undefined;
+    purgeNewest(batch, versions.reverse(), row !== undefined);
+    if (isBounded) budget.spendBytes(row?.length ?? 0);
   };
   let chain: SavedVersion[] = [];
   let hasPurged = false;
@@ -130,32 +142,28 @@ function purgeLongChain(
   const chain = { key, newestMicros: next?.micros ?? Number.POSITIVE_INFINITY, isNewestFirst: true };
   const last = reader.walkChain(chain, budgetOf(slices), (saved) => versions.push(saved));
   const kind = next?.decode().kind;
-  purgeNewest(batch, keyspace, versions, kind && (kind === "put" || kind === "touch"));
+  const exists =
+    kind === undefined
+      ? batch.get("data", dataKey(keyspace, key)) !== undefined
+      : kind === "put" || kind === "touch";
+  purgeNewest(batch, versions, exists);
   return last === undefined ? keyAfter(key) : key;
 }
 
 /**
  * @param versions - the newest versions of one key, newest first
- * @param exists - whether the key has a row after them. Default: whether it has a live row.
- * @returns the size of the key's live row
+ * @param exists - whether the key has a row after them
  */
-function purgeNewest(
-  batch: RowBatch,
-  keyspace: number,
-  versions: readonly SavedVersion[],
-  exists?: boolean,
-): number {
+function purgeNewest(batch: RowBatch, versions: readonly SavedVersion[], exists: boolean): void {
   const [newest] = versions;
   const oldest = versions.at(-1);
-  if (newest === undefined || oldest === undefined) return 0;
+  if (newest === undefined || oldest === undefined) return;
   invariant(
     newest.hasKeyOf(oldest) && newest.micros >= oldest.micros,
     "the versions of one key are purged newest first (R77)",
   );
-  const live = batch.get("data", dataKey(keyspace, newest.encodedKey()));
   for (const saved of versions) {
-    if (saved === newest && (exists ?? live !== undefined)) saved.erasePrevious(batch);
+    if (saved === newest && exists) saved.erasePrevious(batch);
     else saved.erase(batch);
   }
-  return live?.length ?? 0;
 }
