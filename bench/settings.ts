@@ -21,8 +21,8 @@ import { publishedRows, type RowName, rowNames } from "./scenarios/operations/ro
 import { type ReplaceCase, replaceCases } from "./scenarios/replace/cases.ts";
 import { type Layout, layouts } from "./servers/kvorum.ts";
 
-/** In the order in which they run. Each has a section in a page. */
-export const partNames = [
+/** The parts of docs/benchmarks.md. */
+export const mainPartNames = [
   "service",
   "client",
   "operations",
@@ -42,6 +42,9 @@ export const partNames = [
   "history",
   "archiver",
   "tenants",
+] as const;
+/** The parts of docs/benchmarks-large-data.md. */
+export const largePartNames = [
   "large",
   "replace",
   "moves",
@@ -49,16 +52,10 @@ export const partNames = [
   "long-operations",
   "placement",
 ] as const;
-export type PartName = (typeof partNames)[number];
-/** The parts of docs/benchmarks-large-data.md. */
-export const largePartNames: readonly PartName[] = [
-  "large",
-  "replace",
-  "moves",
-  "full-node",
-  "long-operations",
-  "placement",
-];
+
+export type PartName = (typeof mainPartNames)[number] | (typeof largePartNames)[number];
+/** In the order in which they run. Each has a section in a page. */
+export const partNames: readonly PartName[] = [...mainPartNames, ...largePartNames];
 
 export interface Settings {
   readonly only: readonly PartName[];

@@ -1,5 +1,5 @@
 /** The generated sections of the documents. All of them come from one build on one machine. @module */
-import { largePartNames, type PartName, partNames } from "../settings.ts";
+import { largePartNames, mainPartNames, type PartName, partNames } from "../settings.ts";
 import { type Headline, headlineTable } from "./headlines.ts";
 import { buildOf, conditionsOf, type Environment } from "./machine.ts";
 
@@ -22,7 +22,7 @@ type Section = PartName | "conditions" | "headlines";
 /** The sections of each document, by its path in the repository. */
 export const pages: Readonly<Record<string, readonly Section[]>> = {
   "README.md": ["headlines"],
-  "docs/benchmarks.md": ["conditions", ...partNames.filter((name) => !largePartNames.includes(name))],
+  "docs/benchmarks.md": ["conditions", ...mainPartNames],
   "docs/benchmarks-large-data.md": ["conditions", ...largePartNames],
 };
 
