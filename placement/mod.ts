@@ -18,6 +18,7 @@ export {
 export type { PlacementDependencies } from "./dependencies.ts";
 export { Placement } from "./placement.ts";
 export { spreadShards } from "./planner/initial-placement.ts";
+export { awaitedBuildsText, awaitedQuorumText, barrierText, isBehindBarrier } from "./state/barrier.ts";
 export {
   decodeCommand as decodePlacementCommand,
   encodeCommand as encodePlacementCommand,

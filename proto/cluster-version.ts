@@ -7,6 +7,12 @@ import type { FieldReader } from "./codec/msgpack.ts";
  */
 export const supportedClusterVersion = 11;
 
+/**
+ * The cluster version of the previous release, and the lowest that this build serves. Below it, a process
+ * waits behind the upgrade barrier (R141), so no other code handles an older version or an older peer.
+ */
+export const previousClusterVersion = 10;
+
 /** Returns an error message if this build is too old for the cluster, and undefined otherwise. */
 export function buildTooOldError(supports: number, clusterVersion: number): string | undefined {
   if (supports >= clusterVersion) return undefined;

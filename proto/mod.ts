@@ -14,7 +14,7 @@ export {
   reportText,
   shortArchiveId,
 } from "./archives.ts";
-export { buildTooOldError, supportedClusterVersion } from "./cluster-version.ts";
+export { buildTooOldError, previousClusterVersion, supportedClusterVersion } from "./cluster-version.ts";
 export { ByteReader } from "./codec/byte-reader.ts";
 export { ByteWriter } from "./codec/byte-writer.ts";
 export {

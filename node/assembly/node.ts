@@ -13,11 +13,11 @@ import {
   type ClusterId,
   decodeKey,
   defaultSettings,
-  hasFeature,
   type NodeId,
   type NodeInfo,
   nodeStorageMethod,
   placementGroup,
+  type RouteNode,
   ratesMethod,
   relayMethod,
   reservationMethods,
@@ -160,6 +160,7 @@ export class AssembledNode {
       clock,
       settings,
       clusterVersion,
+      barrier: this.#routing.barrier.reason,
       steppedMs: (withinMs) => this.#clockSteps.steppedMs(withinMs),
       origin: {
         clusterId: this.clusterId,
@@ -168,7 +169,6 @@ export class AssembledNode {
       tier: () => this.placement.tier,
       onScrubMark: (mark) => this.placement.localCheck.onMark(mark),
     });
-    this.shards.setResolver(this.router.resolver);
     const source = options.cpu ?? modelledCpu();
     this.cpu = new CpuMeter({ clock, source, shards: this.shards, router: this.router });
     this.placement = new Placement(this.#placementParts());
@@ -214,7 +214,8 @@ export class AssembledNode {
       ...this.placement.knownNodes.map(({ id }) => addressOf(id)),
     ];
     const { nodeId, mesh, rpc, clusterVersion } = this;
-    return assembleRouting({ ...this.#options, nodeId, mesh, rpc, seeds, clusterVersion });
+    const knownNodes = (): readonly RouteNode[] => this.placement.knownNodes;
+    return assembleRouting({ ...this.#options, nodeId, mesh, rpc, seeds, clusterVersion, knownNodes });
   }
 
   #makeMesh(timing: HostTiming): Mesh {
@@ -331,9 +332,10 @@ export class AssembledNode {
         onSettings: (settings) => this.#configure(settings),
         onNodeStatus: (standing) => {
           this.shards.setClockBad(standing.clockBad);
-          this.#setDraining(standing.clockBad || standing.membership === "draining");
+          this.#updateDraining();
         },
         onClusterVersion: (clusterVersion) => {
+          this.#followBarrier();
           this.shards.clusterVersionChanged();
           writeIdentity(this.engine, { ...this.#identity, clusterVersion }, (error) => {
             if (error !== undefined) this.#fatal(error);
@@ -397,10 +399,24 @@ export class AssembledNode {
     this.#routing.configure(settings);
   }
 
-  #setDraining(isRequested: boolean): void {
-    const draining = isRequested || this.#stopping;
+  get #isBehindBarrier(): boolean {
+    return this.#routing.barrier.reason() !== undefined;
+  }
+
+  /**
+   * Behind the barrier, the node leaves its groups to older nodes, which can serve them. It settles no
+   * transaction, because the shards of other nodes would propose the steps (R141).
+   */
+  #followBarrier(): void {
+    this.#updateDraining();
+    if (!this.#isBehindBarrier) this.shards.setResolver(this.router.resolver);
+  }
+
+  #updateDraining(): void {
+    const { clockBad, membership } = this.placement.status;
+    const draining = clockBad || membership === "draining" || this.#stopping;
     this.shards.setDraining(draining);
-    if (draining || this.isDamaged) this.host.drain();
+    if (draining || this.isDamaged || this.#isBehindBarrier) this.host.drain();
     else this.host.undrain();
   }
 
@@ -422,8 +438,11 @@ export class AssembledNode {
     this.mesh.handle("event", (from, body) => this.routes.onEvent(from, body));
     this.host.start();
     const { nodeId, host, routes, mesh, engine } = this;
-    if (!this.#stopped)
+    if (!this.#stopped) {
       this.#readiness = new Readiness({ nodeId, host, routes, mesh, engine, clock: this.#options.clock });
+      this.#followBarrier();
+      this.#routing.barrier.start();
+    }
     this.shards.start(this.host);
     this.placement.start();
     this.disk.start();
@@ -509,6 +528,8 @@ export class AssembledNode {
     if (this.#damage?.state === "withdrawn") return [this.#damage.text];
     if (this.isDamaged) return [damagedText("its replicas run until every group has a quorum without them")];
     if (this.#stopping) return ["the node is stopping"];
+    const barrier = this.#routing.barrier.reason();
+    if (barrier !== undefined) return [barrier];
     const reasons = this.#readiness.reasons();
     return reasons.length > 0 ? reasons : this.services.tokens.notReadyReasons();
   }
@@ -544,8 +565,6 @@ export class AssembledNode {
     if (this.#stopped || this.isDamaged) return;
     this.#damage = { state: "serving", reason };
     this.#lineage.keepInMemory();
-    // An older placement leader would never decide.
-    if (!hasFeature(this.clusterVersion(), "failedChecks")) return this.withdraw();
     this.placement.announceDamage(reason);
     // The read that has found the damage is still on the stack.
     this.#options.clock.soon(() => {
@@ -587,7 +606,7 @@ export class AssembledNode {
     const startMs = clock.nowMs();
     this.#stopping = true;
     this.placement.announceStop();
-    this.#setDraining(true);
+    this.#updateDraining();
     const poll = (): void => {
       const waitedMs = clock.nowMs() - startMs;
       const isAnnouncing = this.placement.isAnnouncingStop && waitedMs < announceStopMs;
@@ -630,6 +649,7 @@ export class AssembledNode {
     this.#stopped = true;
     this.#cancelRelease();
     this.clock.close();
+    this.#routing.barrier.close();
     this.routes.close();
     this.services.close();
     this.router.close();

@@ -5,6 +5,7 @@ import type { Clock, Logger, Random } from "#runtime";
 import { JoinExchange, Mesh, Rpc, type TransportLimits, type Wire } from "#transport";
 import { ClusterClock } from "../clock/cluster-clock.ts";
 import { RouterGuard } from "../recovery/router-guard.ts";
+import type { Barrier } from "./barrier.ts";
 import { natsNotConnected, routesNotReadyReasons } from "./readiness.ts";
 import { assembleRouting } from "./routing.ts";
 
@@ -55,6 +56,7 @@ export class AssembledRouter {
   readonly router: Router;
   readonly services: Services;
   readonly #registration: Registration;
+  readonly #barrier: Barrier;
   readonly #guard: RouterGuard;
   #settings: Settings = defaultSettings;
   #clusterVersion: number;
@@ -94,6 +96,7 @@ export class AssembledRouter {
     this.routes = routing.routes;
     this.router = routing.router;
     this.services = routing.services;
+    this.#barrier = routing.barrier;
     this.#registration = new Registration({
       clock,
       random,
@@ -129,6 +132,7 @@ export class AssembledRouter {
     }));
     this.routes.start();
     this.#registration.start();
+    this.#barrier.start();
   }
 
   /** The version that every node supports. It limits what may be proposed, and never decreases (R11). */
@@ -141,6 +145,8 @@ export class AssembledRouter {
   notReadyReasons(): readonly string[] {
     if (this.#stopped) return ["the router has stopped"];
     if (!this.mesh.connected) return [natsNotConnected];
+    const barrier = this.#barrier.reason();
+    if (barrier !== undefined) return [barrier];
     if (!this.clock.isCompared) return ["no node has responded to the comparison of clocks"];
     const reasons = [...routesNotReadyReasons(this.routes), ...this.#guard.notReadyReasons()];
     return reasons.length > 0 ? reasons : this.services.tokens.notReadyReasons();
@@ -162,6 +168,7 @@ export class AssembledRouter {
     if (this.#stopped) return;
     this.#stopped = true;
     this.clock.close();
+    this.#barrier.close();
     this.#guard.close();
     this.#registration.close();
     this.routes.close();

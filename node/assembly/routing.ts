@@ -1,8 +1,12 @@
 /** The request path that nodes and stateless routers share. @module */
-import { type Address, addressOf, type NodeId, type Settings } from "#proto";
+import { type Address, addressOf, type NodeId, type RouteNode, type Settings } from "#proto";
 import { RouteCache, Router, Services } from "#router/routing";
 import type { Clock, Logger, Random } from "#runtime";
 import { type Mesh, type Rpc, type TransportLimits, windowsFor } from "#transport";
+import { Barrier } from "./barrier.ts";
+
+/** A node that has sent nothing for this long is named as awaited. */
+const silentAfterMs = 2_000;
 
 export interface RoutingParts {
   readonly name: string | undefined;
@@ -16,6 +20,10 @@ export interface RoutingParts {
   /** The processes from which the routes may be fetched. */
   readonly seeds: () => readonly Address[];
   readonly clusterVersion: () => number;
+  /** See `AssembleOptions`. */
+  readonly supports?: number;
+  /** The nodes that the process knows of without the routes. */
+  readonly knownNodes?: () => readonly RouteNode[];
   readonly transportLimits?: Partial<TransportLimits> | undefined;
 }
 
@@ -23,6 +31,7 @@ export interface Routing {
   readonly routes: RouteCache;
   readonly router: Router;
   readonly services: Services;
+  readonly barrier: Barrier;
   /** Applies the cluster's settings to these, and to the mesh. */
   configure(settings: Settings): void;
 }
@@ -32,11 +41,23 @@ export function assembleRouting(parts: RoutingParts): Routing {
   const shared = { clock, random, logger, rpc };
   const isOutOfContact = (): boolean => services.tokens.table.mayBeStale;
   const routes = new RouteCache({ ...shared, self: mesh.self, seeds, isOutOfContact });
-  const router = new Router({
+  const isSilent = ({ id }: RouteNode): boolean =>
+    id !== nodeId &&
+    clock.nowMs() - (mesh.lastSeenMs(addressOf(id)) ?? Number.NEGATIVE_INFINITY) >= silentAfterMs;
+  const barrier = new Barrier({
+    clock,
+    logger,
+    clusterVersion,
+    supports: parts.supports,
+    admin: (...request) => router.admin(...request),
+    silentNodes: () => (routes.loaded ? routes.nodes : (parts.knownNodes?.() ?? [])).filter(isSilent),
+  });
+  const router: Router = new Router({
     ...shared,
     ...(nodeId === undefined ? {} : { self: nodeId }),
     cache: routes,
     clusterVersion,
+    barrier: barrier.reason,
     lastSeenMs: (node) => mesh.lastSeenMs(addressOf(node)),
     isSaturated: (node) => mesh.isPeerSaturated(addressOf(node)),
   });
@@ -46,5 +67,5 @@ export function assembleRouting(parts: RoutingParts): Routing {
     router.setLimits({ ...router.limits, bytes: settings.max_inflight_bytes });
     mesh.setLimits({ ...windowsFor(settings.max_value_bytes), ...parts.transportLimits });
   };
-  return { routes, router, services, configure };
+  return { routes, router, services, barrier, configure };
 }

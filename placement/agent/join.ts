@@ -12,12 +12,12 @@ import {
   type JoinRequest,
   type NodeId,
   ProtocolError,
+  previousClusterVersion,
   supportedClusterVersion,
   type VersionedSettings,
 } from "#proto";
 import type { Cancel, Clock, Logger } from "#runtime";
 import type { JoinExchange, JoinResponse } from "#transport";
-import { isRouterTooOld } from "../model/routers.ts";
 
 type NodeRequest = Extract<JoinRequest, { readonly kind: "node" }>;
 type MemberReply = Exclude<JoinReply, { readonly kind: "candidate" }>;
@@ -68,8 +68,9 @@ function handleJoin(
   const { clusterId } = member;
   if (request.kind === "router") {
     const clusterVersion = member.clusterVersion();
-    if (isRouterTooOld(request.supports, clusterVersion)) {
-      const detail = buildTooOldError(request.supports, clusterVersion) ?? "";
+    // Behind the barrier, an older router would keep the version from rising (R141).
+    const detail = buildTooOldError(request.supports, Math.max(clusterVersion, previousClusterVersion));
+    if (detail !== undefined) {
       member.logger.warn(
         { from, clusterVersion },
         "rejected a router whose build is too old for the cluster",
@@ -156,7 +157,6 @@ export type JoinOutcome =
       readonly clusterId: ClusterId;
       readonly nodeId: NodeId;
       readonly members: readonly NodeId[];
-      /** 1 if the leader's build does not send it. */
       readonly clusterVersion: number;
     }
   | { readonly kind: "refused"; readonly detail: string }

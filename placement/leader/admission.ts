@@ -31,6 +31,8 @@ export function admitNode(
   reply: (reply: JoinReply) => void,
 ): void {
   const { kind: _, name: node, replaces, ...fields } = request;
+  const { barrier } = proposer;
+  if (barrier !== undefined) return reply({ kind: "waiting", clusterId, detail: barrier });
   const wanted = nodeOf(from);
   if (wanted !== undefined) {
     // Ids are assigned in sequence, so the next id is known only while no proposal is in flight.

@@ -28,7 +28,6 @@ import type { PlacementDependencies } from "../dependencies.ts";
 import { LoadHistory } from "../model/load-history.ts";
 import type { CopiesRead, Model } from "../model/model.ts";
 import { Observer } from "../model/observer.ts";
-import { isRouterTooOld } from "../model/routers.ts";
 import type { Steps } from "../model/steps.ts";
 import { planOrders } from "../operators/orders.ts";
 import { isFollowingPlan } from "../schedulers/drain-plan.ts";
@@ -47,7 +46,7 @@ import { Proposer } from "./proposer.ts";
 import { RebalancePlanner } from "./rebalance-planner.ts";
 import type { ReportQueue } from "./report-queue.ts";
 import { RoutePublisher } from "./routes.ts";
-import { plan, planUpdates } from "./schedule.ts";
+import { plan, planRaise, planUpdates } from "./schedule.ts";
 import { SlicedTask } from "./sliced-task.ts";
 import { Waiters } from "./waiters.ts";
 
@@ -161,6 +160,11 @@ export class Leader {
     return this.#active;
   }
 
+  /** Whether the leader only works towards the raise of the cluster version (R141). */
+  get isBehindBarrier(): boolean {
+    return this.#proposer.barrier !== undefined;
+  }
+
   get table(): RouteTable | undefined {
     return this.#routes.table;
   }
@@ -235,6 +239,7 @@ export class Leader {
     // By the next poll, reports may have outdated the model again, or the plan's commands may be in flight.
     this.#waiters.wake();
     this.#plan(model, startMs);
+    if (this.isBehindBarrier) return;
     const orders = this.#deferPlacementDestroys(planOrders(model));
     for (const node of this.#dispatcher.replace(orders)) this.#nudge(addressOf(node));
     if (awaitsJoiningNodes(model)) this.changed();
@@ -253,15 +258,16 @@ export class Leader {
     // While proposals are in flight, the model is about to change, so planning would use stale state.
     if (!this.#proposer.isIdle) return;
     const isFull = this.#timer.isFullPassDue;
-    const steps = isFull ? this.#planAll(model) : planUpdates(model);
-    this.#planning.run(steps, startMs, (commands, costMs) => {
+    this.#planning.run(this.#stepsOfPlan(model, isFull), startMs, (commands, costMs) => {
       this.#timer.planned(isFull, costMs);
       invariant(this.#proposer.isIdle, "a proposal cancels the plan that has not seen it");
       for (const command of commands) this.#proposer.propose(command);
     });
   }
 
-  *#planAll(model: Model): Steps<readonly Command[]> {
+  *#stepsOfPlan(model: Model, isFull: boolean): Steps<readonly Command[]> {
+    if (this.isBehindBarrier) return planRaise(model);
+    if (!isFull) return yield* planUpdates(model);
     return yield* plan(yield* this.#observer.forFullPass(model), () => this.rebalances.isBusy);
   }
 
@@ -418,10 +424,11 @@ export class Leader {
     const { clock } = this.#parts;
     const isNew = this.#observer.routers.record(address, supports, clock.nowMs());
     const own = this.#machine.state.nodes.get(this.#parts.nodeId)?.supports ?? 1;
-    if (!isNew || !isRouterTooOld(supports, own)) return;
-    const effect = isRouterTooOld(supports, this.#proposer.clusterVersion)
-      ? "fails requests that need the cluster's version"
-      : "keeps the cluster version from rising";
+    if (!isNew || supports >= own) return;
+    const effect =
+      supports < this.#proposer.clusterVersion
+        ? "fails requests that need the cluster's version"
+        : "keeps the cluster version from rising";
     const reason = `router ${address} has an older build, which ${effect}: upgrade it`;
     this.#ring.add({ atMicros: clock.wallMicros(), kind: "router_outdated", reason });
   }

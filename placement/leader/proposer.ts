@@ -1,6 +1,7 @@
 import { placementGroup } from "#proto";
 import { invariant } from "#runtime";
 import type { PlacementDependencies } from "../dependencies.ts";
+import { barrierOf, passBarrier } from "../state/barrier.ts";
 import { checkClusterVersion } from "../state/command-versions.ts";
 import { type Command, type CommandResult, encodeCommand, type ProposalOutcome } from "../state/commands.ts";
 import type { PlacementMachine } from "../state/machine.ts";
@@ -37,11 +38,19 @@ export class Proposer {
     return this.#machine.state.cluster?.version ?? 1;
   }
 
+  /** Why most commands are rejected; undefined unless the cluster is behind the barrier (R141). */
+  get barrier(): string | undefined {
+    return barrierOf(this.#machine.state, this.#parts.info.supports);
+  }
+
   stop(): void {
     this.#stopped = true;
   }
 
-  propose(command: Command, done?: (result: ProposalOutcome) => void): void {
+  propose(requested: Command, done?: (result: ProposalOutcome) => void): void {
+    const { barrier } = this;
+    const command = barrier === undefined ? requested : passBarrier(requested);
+    if (command === undefined) return done?.({ ok: false, detail: barrier ?? "" });
     const versionError = checkClusterVersion(command, this.clusterVersion);
     if (versionError !== undefined) return done?.({ ok: false, detail: versionError });
     this.#events.onProposal();
@@ -66,7 +75,7 @@ export class Proposer {
    * flow of them would keep the leader from planning and from serving admin requests.
    */
   record(command: Command, done: (result: ProposalOutcome) => void): void {
-    if (checkClusterVersion(command, this.clusterVersion) !== undefined) return done("never");
+    if (this.barrier !== undefined) return done("never");
     this.#parts.host().propose(placementGroup, encodeCommand(command), (outcome) => {
       if (outcome.kind === "applied") done(outcome.result as CommandResult);
       else done(outcome.kind === "unknown" ? "unknown" : "never");

@@ -101,6 +101,11 @@ export function* planUpdates(model: Model): Generator<undefined, readonly Comman
   return updates;
 }
 
+/** Plans only what leads to the raise of the cluster version, for a cluster behind the barrier (R141). */
+export function planRaise(model: Model): readonly Command[] {
+  return [...recordNodes(model), ...raiseClusterVersion(model)];
+}
+
 /** Whether the update changes the labels of a node, or admits a move that the limiter does not count yet. */
 function affectsOtherGroups({ state }: Model, update: Command): boolean {
   if (update.name !== "operation.advance") return update.name === "node.refresh";

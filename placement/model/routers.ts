@@ -1,7 +1,5 @@
 import type { Address } from "#proto";
 
-/** Up to this cluster version, routers did not say what they support, and were not waited for. */
-const unreportedVersion = 4;
 /** A router that runs registers with a new leader within this time. */
 const firstRegistrationMs = 5_000;
 /** A router that has not registered for this long is taken to have stopped. */
@@ -23,16 +21,11 @@ export class RouterVersions {
 
   /** The highest cluster version that no router prevents. */
   supported(nowMs: number, termStartMs: number): number {
-    let lowest = nowMs - termStartMs < firstRegistrationMs ? unreportedVersion : Number.POSITIVE_INFINITY;
+    let lowest = nowMs - termStartMs < firstRegistrationMs ? 1 : Number.POSITIVE_INFINITY;
     for (const [address, { supports, seenAtMs }] of this.#routers) {
       if (nowMs - seenAtMs > silenceMsMax) this.#routers.delete(address);
       else lowest = Math.min(lowest, supports);
     }
-    return Math.max(lowest, unreportedVersion);
+    return lowest;
   }
-}
-
-/** Whether a router's build is too old for the cluster (R58). */
-export function isRouterTooOld(supports: number, clusterVersion: number): boolean {
-  return Math.max(supports, unreportedVersion) < clusterVersion;
 }

@@ -1,4 +1,4 @@
-import { type GroupId, hasFeature, placementGroup, type ReplicaDescriptor } from "#proto";
+import { type GroupId, placementGroup, type ReplicaDescriptor } from "#proto";
 import { type Cancel, invariant } from "#runtime";
 import { omitsDamagedEvidence } from "../checkers/sound-copies.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
@@ -35,6 +35,7 @@ const skipsListedMax = 100;
 /** What the scrubber needs of the placement leader. */
 export interface ScrubLeader extends CheckLeader, VerifierLeader {
   readonly active: boolean;
+  readonly isBehindBarrier: boolean;
 }
 
 /** The scrubber checks the groups that are due, unless an operator has requested a run. */
@@ -101,7 +102,7 @@ export class Scrubber {
   }
 
   get #isEnabled(): boolean {
-    return this.#leader.active && hasFeature(this.#state().cluster?.version, "scrub");
+    return this.#leader.active && !this.#leader.isBehindBarrier;
   }
 
   #advance(): void {

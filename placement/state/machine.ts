@@ -3,7 +3,6 @@ import {
   encode,
   FieldReader,
   type GroupId,
-  hasFeature,
   type NodeId,
   ProtocolError,
   type ReplicaId,
@@ -15,6 +14,7 @@ import type { Clock } from "#runtime";
 import type { Engine, OverlayBatch, Range } from "#storage";
 import { applyCommand, idempotencyRetentionMicros } from "./apply/apply.ts";
 import { isScrubCommand } from "./apply/scrubs.ts";
+import { isBehindBarrier } from "./barrier.ts";
 import { type Command, type CommandResult, decodeCommand } from "./commands.ts";
 import type { NewEvent } from "./events.ts";
 import { descriptorOf } from "./scrubs.ts";
@@ -58,7 +58,8 @@ export class PlacementMachine implements StateMachine {
     const { clock, steppedMs } = this.#options;
     const { cluster, settings } = this.state;
     const wallMicros = clock.wallMicros();
-    if (!hasFeature(cluster?.version, "clusterClock")) return encodeEntry(wallMicros, commands);
+    // An older node would ignore the steady time, and so expire other rows than this one.
+    if (isBehindBarrier(cluster?.version ?? 1)) return encodeEntry(wallMicros, commands);
     const keepMs = Math.max(settings.audit_keep_ms, idempotencyRetentionMicros / 1_000);
     const steppedMicros = Math.ceil((steppedMs?.(keepMs) ?? 0) * 1_000);
     return encodeEntry(wallMicros, commands, Math.max(0, wallMicros - steppedMicros));

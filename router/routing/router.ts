@@ -87,6 +87,8 @@ export interface RouterOptions {
   readonly limits?: RouterLimits;
   /** The cluster version, which limits what may be sent to shards (R11). Default: 1. */
   readonly clusterVersion?: () => number;
+  /** Why no request for data is served, while the process is behind the upgrade barrier (R141). */
+  readonly barrier?: () => string | undefined;
   /** When a node's last packet arrived, in monotonic ms. A node that still sends is slow, not down (R42). */
   readonly lastSeenMs: (node: NodeId) => number | undefined;
   /** Whether that packet has said that the node has no CPU time left. Default: never. */
@@ -141,6 +143,8 @@ export class Router {
   readonly context: Context;
   #attach: Attach | undefined;
   #closed = false;
+  /** Why every request for data is rejected, if it is. */
+  readonly #whyClosed: () => string | undefined;
   readonly #adminCalls = new Set<AdminCall>();
   readonly #watches: Watches;
   readonly #relay: Relay;
@@ -175,12 +179,14 @@ export class Router {
     this.#watches = new Watches(this.context, this.clusterVersion);
     this.#relay = new Relay(this.context);
     const admin: Admin = (...request) => this.admin(...request);
-    const isClosed = (): boolean => this.#closed;
-    const keyspaces = new KeyspaceLookup(this.context, admin, isClosed);
+    const { barrier } = options;
+    const whyClosed = (): string | undefined => (this.#closed ? "this node is shutting down" : barrier?.());
+    this.#whyClosed = whyClosed;
+    const keyspaces = new KeyspaceLookup(this.context, admin, whyClosed);
     this.#keyspaces = keyspaces;
     this.snapshots = new Snapshots(this.context, {
       clusterVersion: this.clusterVersion,
-      isClosed,
+      whyClosed,
       keyspaces,
     });
     this.transactions = new Transactions(this.context, this.clusterVersion, keyspaces);
@@ -427,7 +433,8 @@ export class Router {
     this.stats.watches++;
     const begin = (routes: KeyspaceRoutes, timeoutMs: number): void =>
       this.#watches.start(routes, { ...intent, timeoutMs }, listener);
-    const keyspace = this.#closed ? undefined : this.context.cache.keyspace(intent.keyspace);
+    const keyspace =
+      this.#whyClosed() === undefined ? this.context.cache.keyspace(intent.keyspace) : undefined;
     if (keyspace !== undefined) begin(keyspace, intent.timeoutMs);
     else this.#lookUp(intent, begin, (code, detail) => listener.ended(code, detail));
   }
@@ -479,7 +486,7 @@ export class Router {
       reject(tooBusy(this.stats, "router_in_flight", inFlightFullText));
       return;
     }
-    const keyspace = this.#closed ? undefined : cache.keyspace(intent.keyspace);
+    const keyspace = this.#whyClosed() === undefined ? cache.keyspace(intent.keyspace) : undefined;
     if (keyspace !== undefined) {
       start(keyspace, intent.timeoutMs, permit);
       return;

@@ -91,6 +91,8 @@ export interface ShardServiceOptions extends LocalShardsOptions {
   /** This node's tier. Defaults to warm. */
   readonly tier?: () => Tier;
   readonly onScrubMark?: ShardEvents["onScrubMark"];
+  /** Why no leader may propose anything, while the node is behind the upgrade barrier (R141). */
+  readonly barrier?: () => string | undefined;
 }
 
 /**
@@ -178,7 +180,7 @@ export class ShardService implements StateMachineFactory {
   /** Registers the handlers. The constructor cannot, because the host needs this object as its factory. */
   start(host: GroupHost): void {
     const { rpc, engine, clock, clusterVersion } = this.#options;
-    const proposer = new Proposer(host, this.#shards, clusterVersion);
+    const proposer = new Proposer(host, this.#shards, clusterVersion, this.#options.barrier);
     this.#proposer = proposer;
     this.#diskGuard = new DiskGuard(host, engine, clock);
     const gate: WriteGate = {
@@ -460,6 +462,8 @@ export class ShardService implements StateMachineFactory {
   }
 
   #closedReason(shard: ShardDescriptor): string | undefined {
+    const barrier = this.#options.barrier?.();
+    if (barrier !== undefined) return barrier;
     if (this.#clockBad) return "this node's clock is skewed";
     const isAlone = shard.replicas.filter((replica) => replica.role !== "learner").length <= 1;
     return this.#draining && !isAlone ? "this node is draining" : undefined;

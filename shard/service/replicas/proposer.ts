@@ -105,8 +105,15 @@ export class Proposer {
   readonly #host: GroupHost;
   readonly #shards: LocalShards;
   readonly #clusterVersion: () => number;
+  readonly #barrier: () => string | undefined;
 
-  constructor(host: GroupHost, shards: LocalShards, clusterVersion: () => number) {
+  constructor(
+    host: GroupHost,
+    shards: LocalShards,
+    clusterVersion: () => number,
+    barrier: () => string | undefined = () => undefined,
+  ) {
+    this.#barrier = barrier;
     this.#host = host;
     this.#shards = shards;
     this.#clusterVersion = clusterVersion;
@@ -121,6 +128,8 @@ export class Proposer {
     const shard = this.#shards.get(group);
     if (shard === undefined) return reject("this node has no replica of the shard");
     if (!shard.machine.leadership.isLeader) return reject("this node is not the shard's leader");
+    const barrier = this.#barrier();
+    if (barrier !== undefined) return reject(barrier);
     const voidResult = proposal.resultIfVoid(shard);
     if (voidResult !== undefined) return done(voidResult);
     const clusterVersion = this.#clusterVersion();

@@ -26,22 +26,23 @@ const ensureSystem: AdminRequest = { operation: "keyspaces.ensureSystem", parame
 export class KeyspaceLookup {
   readonly #context: Context;
   readonly #admin: Admin;
-  readonly #isClosed: () => boolean;
+  readonly #whyClosed: () => string | undefined;
   readonly #list: KeyspaceList;
   #isRequesting = false;
   /** Why the last request to placement failed. A new object for each failure. */
   #failure: Found | undefined;
 
-  constructor(context: Context, admin: Admin, isClosed: () => boolean) {
+  constructor(context: Context, admin: Admin, whyClosed: () => string | undefined) {
     this.#context = context;
     this.#admin = admin;
-    this.#isClosed = isClosed;
+    this.#whyClosed = whyClosed;
     this.#list = new KeyspaceList(context.clock, admin);
   }
 
   *find(name: string, deadlineMs: number): Procedure<Found> {
     const { cache } = this.#context;
-    if (this.#isClosed()) return unavailable("this node is shutting down");
+    const whyClosed = this.#whyClosed();
+    if (whyClosed !== undefined) return unavailable(whyClosed);
     const known = cache.keyspace(name);
     if (known !== undefined) return known;
     if (!cache.loaded) {
@@ -87,7 +88,7 @@ export class KeyspaceLookup {
         // A listed keyspace may have been deleted since.
         askedAtMs = clock.nowMs();
       }
-      if (this.#isClosed() || deadlineMs - clock.nowMs() < 1)
+      if (this.#whyClosed() !== undefined || deadlineMs - clock.nowMs() < 1)
         return unavailable("the deadline passed while the keyspace was being looked up");
     }
     return undefined;

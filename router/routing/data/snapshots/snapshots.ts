@@ -53,7 +53,7 @@ export type ListOutcome =
 /** What the router provides. */
 export interface SnapshotsOptions {
   readonly clusterVersion: () => number;
-  readonly isClosed: () => boolean;
+  readonly whyClosed: () => string | undefined;
   readonly keyspaces: KeyspaceLookup;
 }
 
@@ -222,7 +222,7 @@ export class Snapshots {
     let opener = this.#openers.get(scope);
     if (opener === undefined) {
       const onIdle = (): void => void this.#openers.delete(scope);
-      const { isClosed } = this.#options;
+      const isClosed = this.#isClosed;
       const hasLabels = this.#hasLabels;
       opener = new SnapshotOpener(this.#context, {
         keyspaces,
@@ -254,7 +254,7 @@ export class Snapshots {
     range: KeyRange,
     step: CutStep,
   ): Results {
-    const { isClosed } = this.#options;
+    const isClosed = this.#isClosed;
     if (isClosed() || !this.#context.cache.loaded)
       throw new ProcedureFailure(this.#failure("unavailable", "this node has no routes"));
     const steps = keyspaces
@@ -269,6 +269,8 @@ export class Snapshots {
 
   readonly #hasLabels = (): boolean => hasFeature(this.#options.clusterVersion(), "cutLabels");
 
+  readonly #isClosed = (): boolean => this.#options.whyClosed() !== undefined;
+
   /** Admits a request, and runs its procedure. */
   #run<Outcome>(
     { timeoutMs, requester }: TimedRequest,
@@ -278,9 +280,9 @@ export class Snapshots {
     what?: string,
   ): void {
     const { clock, inFlight, stats } = this.#context;
-    const failure = this.#options.isClosed()
-      ? this.#failure("unavailable", "this node is shutting down")
-      : this.#versionFailure(since, what);
+    const whyClosed = this.#options.whyClosed();
+    if (whyClosed !== undefined) return done(this.#failure("unavailable", whyClosed));
+    const failure = this.#versionFailure(since, what);
     if (failure !== undefined) return done(failure);
     const permit = inFlight.admit(0, requester);
     if (permit === undefined) return done(tooBusy(stats, "router_in_flight", inFlightFullText));
