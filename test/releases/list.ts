@@ -16,5 +16,8 @@ export const releases: readonly string[] = readdirSync(here, { withFileTypes: tr
   .map(({ name }) => name)
   .sort((a, b) => recordedAtMs(a) - recordedAtMs(b));
 
+/** The newest release. Its names and types are kept, and its clusters upgrade node by node. */
+export const previousRelease = "cac09ed0";
+
 /** Release 0.8.0, from which the checks of `test/deploy/` upgrade. */
 export const deployedRelease = "814d362c";

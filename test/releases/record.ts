@@ -1,5 +1,7 @@
 /**
- * `record.js NAME CHECKOUT`: records the release that is built in CHECKOUT as `test/releases/NAME/`. @module
+ * `record.js NAME CHECKOUT`: records the release that is built in CHECKOUT as `test/releases/NAME/`. If that
+ * folder exists, it adds only the recording of three nodes.
+ * @module
  */
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
@@ -13,6 +15,8 @@ import { recordDeclarations } from "./declarations.ts";
 import { recordFeatures } from "./features-workload.ts";
 import { type SingleNode, startSingleNode } from "./single-node.ts";
 import { surfaceOf } from "./surface.ts";
+import { nodeNames, threeNodesArchive, writesFile } from "./three-nodes.ts";
+import { recordThreeNodes } from "./three-nodes-workload.ts";
 import { recordVersion7, version7Parts } from "./version-7-workload.ts";
 import { recordVersion8 } from "./version-8-workload.ts";
 import { recordVersion9 } from "./version-9-workload.ts";
@@ -48,7 +52,18 @@ async function record(scope: Scope, name: string, checkout: string): Promise<voi
   const main = join(checkout, "dist/node/main.js");
   if (!/^\w[\w.-]*$/.test(name)) throw new Error(`invalid name "${name}"`);
   if (!existsSync(main)) throw new Error(`${main} does not exist`);
-  if (existsSync(target)) throw new Error(`${target} exists: a recording is never replaced`);
+  const threeNodes = join(target, threeNodesArchive);
+  if (existsSync(threeNodes)) throw new Error(`${threeNodes} exists: a recording is never replaced`);
+  if (!existsSync(target)) await recordSingleNodes(scope, checkout, main, target);
+  pack(threeNodes, await recordThreeNodes(scope, main), [...nodeNames, writesFile]);
+}
+
+async function recordSingleNodes(
+  scope: Scope,
+  checkout: string,
+  main: string,
+  target: string,
+): Promise<void> {
   const folder = scope.folder();
   const node = await startSingleNode(scope, { folder, main });
   const surface = await surfaceOf(checkout, node.client);
