@@ -283,6 +283,13 @@ export {
   readFrozen,
 } from "./log/merge.ts";
 export {
+  counterContentType,
+  expiryAfter,
+  hasLifetimeEnded,
+  parseCounter,
+  touchHolds,
+} from "./log/op-rules.ts";
+export {
   type Attribution,
   attributionBytesMax,
   commitTimeFields,
@@ -546,12 +553,10 @@ export {
   readPurgeResponse,
 } from "./rpc/purge.ts";
 export {
-  decodeRateDemands,
-  decodeRateParts,
-  encodeRateDemands,
-  encodeRateParts,
   type RateDemand,
   type RatePart,
+  rateDemandsCodec,
+  ratePartsCodec,
   ratesMethod,
   wholeRate,
 } from "./rpc/rates.ts";

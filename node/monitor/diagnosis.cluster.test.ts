@@ -5,6 +5,7 @@ import { type Clock, silentLogger, VirtualClock } from "#runtime";
 import { localView } from "../assembly/local-view.ts";
 import { createMonitor } from "../server/monitor.ts";
 import { TestCluster } from "../testing/cluster.ts";
+import { idleSample } from "../testing/samples.ts";
 import { keeperCandidates } from "./charts.ts";
 import { KeptSamples } from "./kept-samples.ts";
 import type { Monitor } from "./monitor.ts";
@@ -92,7 +93,7 @@ describe("the charts", () => {
   it("keep copies of a limited number of processes, for a limited time", () => {
     const clock = new VirtualClock();
     const kept = new KeptSamples(clock);
-    const sample = { atMs: 1, reads: 0, writes: 0, errors: 0, cacheHits: 0, cacheMisses: 0, latencies: [] };
+    const sample = idleSample(1);
     const count = (): number => kept.select({ kind: "kept", afterMs: 0, known: [] }).length;
     for (let i = 0; i < 300; i++) kept.keep({ name: `router ${i}`, samples: [sample] }, 0);
     expect(count()).toBe(256);

@@ -1,4 +1,5 @@
 // @module-tag slow
+
 import { describe, expect, it } from "vitest";
 import type { ApiType } from "#proto";
 import { latencyBoundsMs } from "#router/http";
@@ -7,6 +8,7 @@ import { localView } from "../assembly/local-view.ts";
 import { type AssembledRouter, assembleRouter } from "../mod.ts";
 import { createMonitor } from "../server/monitor.ts";
 import { TestCluster } from "../testing/cluster.ts";
+import { idleSample } from "../testing/samples.ts";
 import { sumSamples } from "./activity.ts";
 import type { Monitor } from "./monitor.ts";
 
@@ -98,7 +100,7 @@ describe("the monitor", () => {
   });
 
   it("takes percentiles from the sum of the histograms", () => {
-    const idle = { atMs: 5_000, reads: 0, writes: 0, errors: 0, cacheHits: 0, cacheMisses: 0, latencies: [] };
+    const idle = idleSample(5_000);
     const fast = { ...idle, cacheHits: 3, latencies: [0, 98] };
     const slow = { ...idle, cacheMisses: 1, latencies: [0, 0, 0, 0, 2] };
     expect(sumSamples([{ ...idle, atMs: 10_000 }, fast, slow], latencyBoundsMs)).toMatchObject([

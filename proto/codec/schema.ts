@@ -19,6 +19,8 @@ import { decode, encode, FieldReader, ProtocolError } from "./msgpack.ts";
  * - `"T[]"`: a list.
  * - `"T?"`: optional. An absent value is written as null; null and a missing trailing field are read as
  *   absent.
+ * - `"T | undefined"`: like `"T?"`, but the caller may also set the property to undefined.
+ * - `"trailing T"`, for an optional T: an absent value is written only if a later field is.
  * - `"...T"`: the fields of record T are inlined into the enclosing array.
  *
  * Types are named by strings because `isolatedDeclarations` can only export the type of a literal.
@@ -81,13 +83,15 @@ type Declaration = Enum | Fields | Union | Field<unknown>;
 type Schema = Readonly<Record<string, Declaration>>;
 
 /** The TypeScript type of `T`, which is a type name with modifiers or an enum, in schema `S`. */
-export type TypeOf<S, T> = T extends `${infer Inner}?` | `...${infer Inner}`
+export type TypeOf<S, T> = T extends `trailing ${infer Inner}`
   ? TypeOf<S, Inner>
-  : T extends `${infer Element}[]`
-    ? readonly TypeOf<S, Element>[]
-    : T extends keyof Primitives
-      ? Primitives[T]
-      : Declared<S, T extends keyof S ? S[T] : T extends Enum ? T : never>;
+  : T extends `${infer Inner}?` | `${infer Inner} | undefined` | `...${infer Inner}`
+    ? TypeOf<S, Inner>
+    : T extends `${infer Element}[]`
+      ? readonly TypeOf<S, Element>[]
+      : T extends keyof Primitives
+        ? Primitives[T]
+        : Declared<S, T extends keyof S ? S[T] : T extends Enum ? T : never>;
 
 type Declared<S, D> = D extends Enum
   ? D[number]
@@ -97,9 +101,12 @@ type Declared<S, D> = D extends Enum
       ? { [N in keyof V]: Flat<{ readonly [_ in Tag]: N } & RecordOf<S, V[N]>> }[keyof V]
       : Flat<RecordOf<S, D>>;
 
-type Optional = `${string}?` | "flag";
+type OrUndefined = `${string} | undefined`;
+type Optional = `${string}?` | OrUndefined | "flag" | "trailing flag";
 type RecordOf<S, F> = { readonly [K in keyof F as F[K] extends Optional ? never : K]: TypeOf<S, F[K]> } & {
-  readonly [K in keyof F as F[K] extends Optional ? K : never]?: Exclude<TypeOf<S, F[K]>, undefined>;
+  readonly [K in keyof F as F[K] extends Optional ? K : never]?: F[K] extends OrUndefined
+    ? TypeOf<S, F[K]> | undefined
+    : Exclude<TypeOf<S, F[K]>, undefined>;
 };
 type Flat<T> = { [K in keyof T]: T[K] };
 
@@ -123,6 +130,8 @@ export function codecOf<S extends Schema, const T extends string>(schema: S, typ
   };
 }
 
+const optionalSuffix = /(\?| \| undefined)$/;
+
 type Values = Record<string, unknown>;
 
 /** The codec of a record's fields, without the array around them. */
@@ -142,7 +151,8 @@ class Compiler {
 
   field(type: string | Enum): Field<unknown> {
     if (isEnum(type)) return scalar((r) => r.choice(type));
-    if (type.endsWith("?")) return optional(this.field(type.slice(0, -1)));
+    if (type.startsWith("trailing ")) return trailing(this.field(type.slice("trailing ".length)));
+    if (optionalSuffix.test(type)) return optional(this.field(type.replace(optionalSuffix, "")));
     const label = labelOf(type);
     if (type.endsWith("[]")) return list(this.field(type.slice(0, -2)), label);
     const declaration = this.#schema[type];
@@ -151,7 +161,7 @@ class Compiler {
     if (isField(declaration)) return declaration;
     const layout = this.#layout(type, declaration);
     return {
-      write: (record: Values) => layout.write(record, []),
+      write: (record: Values) => withoutOmitted(layout.write(record, [])),
       read: (r) => layout.read(new FieldReader(r.any(), label), {}),
     };
   }
@@ -224,6 +234,30 @@ class Compiler {
 
 function optional({ write, read }: Field<unknown>): Field<unknown> {
   return { write: (value) => (value === undefined ? null : write(value)), read: (r) => r.optional(read) };
+}
+
+/** Stands for an absent trailing field until the rest of its record is known. */
+class Omitted {
+  /** What is written if a later field is. */
+  readonly placeholder: unknown;
+
+  constructor(placeholder: unknown) {
+    this.placeholder = placeholder;
+  }
+}
+
+function trailing({ write, read }: Field<unknown>): Field<unknown> {
+  const omitted = new Omitted(write(undefined));
+  return { write: (value) => (value === undefined ? omitted : write(value)), read };
+}
+
+function withoutOmitted(fields: unknown[]): unknown[] {
+  while (fields.at(-1) instanceof Omitted) fields.pop();
+  for (let at = 0; at < fields.length; at++) {
+    const field = fields[at];
+    if (field instanceof Omitted) fields[at] = field.placeholder;
+  }
+  return fields;
 }
 
 function list({ write, read }: Field<unknown>, label: string): Field<readonly unknown[]> {

@@ -98,14 +98,14 @@ export function cutLabelFields(label: CutLabel | undefined): unknown[] {
   return label === undefined ? [] : [label.cluster, label.id, ...cutOwnershipFields(label)];
 }
 
-/** The trailing fields of a label or of a step. */
-export function cutOwnershipFields({ backupOf, owner }: CutOwnership): unknown[] {
+/** The trailing fields of a label. */
+function cutOwnershipFields({ backupOf, owner }: CutOwnership): unknown[] {
   if (owner !== undefined) return [backupOf ?? null, owner];
   return backupOf === undefined ? [] : [backupOf];
 }
 
 /** @throws ProtocolError */
-export function readCutOwnership(f: FieldReader): CutOwnership {
+function readCutOwnership(f: FieldReader): CutOwnership {
   return { backupOf: f.optional((r) => r.text()), owner: f.optional((r) => r.text()) };
 }
 

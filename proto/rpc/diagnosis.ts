@@ -32,8 +32,7 @@ const schema = {
     cacheMisses: "number",
     /** HTTP data requests by latency bucket, not cumulative. The last bucket is unbounded. */
     latencies: "number[]",
-    /** A build before `gates.diagnosis` neither sends nor reads it. */
-    resources: "Resources?",
+    resources: "Resources",
   },
   /** The response to the monitor request `activity`. */
   Activity: { samples: "ActivitySample[]" },

@@ -1,9 +1,6 @@
 import { type Codec, codecOf, type TypeOf } from "../codec/schema.ts";
 
-/**
- * The RPC method by which the placement leader reads a node's disk usage or starts a compaction. Needs
- * `gates.nodeStorage`.
- */
+/** The RPC method by which the placement leader reads a node's disk usage or starts a compaction. */
 export const nodeStorageMethod = 17;
 
 const schema = {

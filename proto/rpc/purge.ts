@@ -1,23 +1,19 @@
-import type { ByteWriter } from "../codec/byte-writer.ts";
 import { encode, FieldReader } from "../codec/msgpack.ts";
+import { codecOf, type TypeOf } from "../codec/schema.ts";
 import { readTimeMicros } from "../log/provenance.ts";
 import { type PurgeSlice, purgeFields, readPurge } from "../log/purge.ts";
-import { type ReadRequest, type RejectedRead, readReadRejection } from "./kv.ts";
+import type { ReadRequest } from "./kv.ts";
+import { type ServedCodec, servedCodecOf } from "./served.ts";
 
 /**
- * The RPC with which a router has a shard's leader apply one slice of a purge. It needs `gates.commitTimes`.
- * A rejection has the same format as for a read.
+ * The RPC with which a router has a shard's leader apply one slice of a purge. A rejection has the same format
+ * as for a read.
  */
 export const purgeMethod = 41;
 
 export type PurgeRequest = Pick<ReadRequest, "shard" | "version" | "keyspace"> & PurgeSlice;
 
-export interface PurgeResponse {
-  readonly clockMicros: number;
-  /** The encoded key at which the span continues, in this shard or the next; undefined at its end. */
-  readonly rest: Uint8Array | undefined;
-}
-
+/** The slice has the layout of a purge in the log, whose length varies, so no schema describes it. */
 export function encodePurgeRequest(request: PurgeRequest): Uint8Array {
   const { shard, version, keyspace, inSlots, untilMicros } = request;
   const absentSlots = inSlots === undefined ? [null] : [];
@@ -32,21 +28,16 @@ export function decodePurgeRequest(bytes: Uint8Array): PurgeRequest {
   return { ...target, ...readPurge(f), untilMicros: f.optional(readTimeMicros) };
 }
 
-const served = 1;
+const schema = {
+  PurgeResponse: {
+    clockMicros: "uint",
+    /** The encoded key at which the span continues, in this shard or the next; absent at its end. */
+    rest: "bytes | undefined",
+  },
+} as const;
 
-export function appendPurgeResponse(to: ByteWriter, { clockMicros, rest }: PurgeResponse): void {
-  to.u8(served);
-  to.bytes(encode([clockMicros, rest ?? null]));
-}
+export type PurgeResponse = TypeOf<typeof schema, "PurgeResponse">;
 
-/** @throws ProtocolError */
-export function readPurgeResponse(
-  message: Uint8Array,
-  start: number,
-  end: number,
-): PurgeResponse | RejectedRead {
-  const rejected = readReadRejection(message, start, end);
-  if (rejected !== undefined) return rejected;
-  const f = FieldReader.of(message.subarray(start + 1, end), "purge response");
-  return { clockMicros: f.integer(), rest: f.optional((r) => Uint8Array.from(r.bytes())) };
-}
+const response = servedCodecOf(codecOf(schema, "PurgeResponse"));
+export const appendPurgeResponse: ServedCodec<PurgeResponse>["append"] = response.append;
+export const readPurgeResponse: ServedCodec<PurgeResponse>["read"] = response.read;

@@ -2,7 +2,7 @@
  * How processes divide a principal's rates among themselves (R85).
  * @module
  */
-import { encode, FieldReader } from "../codec/msgpack.ts";
+import { type Codec, codecOf, type TypeOf } from "../codec/schema.ts";
 
 /** The RPC method by which a process reports its demands to a node, which responds with its parts. */
 export const ratesMethod = 62;
@@ -10,42 +10,24 @@ export const ratesMethod = 62;
 /** A whole rate. Demands and parts are fractions of a rate, in millionths. */
 export const wholeRate = 1_000_000;
 
-/** What a process would use of a principal's two rates. */
-export interface RateDemand {
-  readonly principal: string;
-  readonly requests: number;
-  readonly bytes: number;
-}
+const schema = {
+  /** What a process would use of a principal's two rates. */
+  RateDemand: { principal: "string", requests: "uint", bytes: "uint" },
+  /** What a process may use of them. */
+  RatePart: {
+    requests: "positive",
+    bytes: "positive",
+    /** The processes that have a demand, this one included. */
+    processes: "positive",
+  },
+  RateDemands: { demands: "RateDemand[]" },
+  /** In the order of the demands. */
+  RateParts: { parts: "RatePart[]" },
+} as const;
 
-/** What a process may use of them. */
-export interface RatePart {
-  readonly requests: number;
-  readonly bytes: number;
-  /** The processes that have a demand, this one included. */
-  readonly processes: number;
-}
+type Schema = typeof schema;
+export type RateDemand = TypeOf<Schema, "RateDemand">;
+export type RatePart = TypeOf<Schema, "RatePart">;
 
-export function encodeRateDemands(demands: readonly RateDemand[]): Uint8Array {
-  return encode([demands.map(({ principal, requests, bytes }) => [principal, requests, bytes])]);
-}
-
-/** @throws ProtocolError */
-export function decodeRateDemands(bytes: Uint8Array): RateDemand[] {
-  return FieldReader.of(bytes, "rate demands").list((element) => {
-    const f = new FieldReader(element, "rate demand");
-    return { principal: f.text(), requests: f.integer(), bytes: f.integer() };
-  });
-}
-
-/** @param parts - in the order of the demands */
-export function encodeRateParts(parts: readonly RatePart[]): Uint8Array {
-  return encode([parts.map(({ requests, bytes, processes }) => [requests, bytes, processes])]);
-}
-
-/** @throws ProtocolError */
-export function decodeRateParts(bytes: Uint8Array): RatePart[] {
-  return FieldReader.of(bytes, "rate parts").list((element) => {
-    const f = new FieldReader(element, "rate part");
-    return { requests: f.integer(1), bytes: f.integer(1), processes: f.integer(1) };
-  });
-}
+export const rateDemandsCodec: Codec<TypeOf<Schema, "RateDemands">> = codecOf(schema, "RateDemands");
+export const ratePartsCodec: Codec<TypeOf<Schema, "RateParts">> = codecOf(schema, "RateParts");

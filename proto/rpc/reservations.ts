@@ -2,7 +2,8 @@
  * The messages of reservations, which order conflicting transactions (R89).
  * @module
  */
-import { encode, FieldReader } from "../codec/msgpack.ts";
+import { FieldReader } from "../codec/msgpack.ts";
+import { type Codec, codecOf, type Field, scalar, type TypeOf } from "../codec/schema.ts";
 
 /** A `ReservationRequest` to the node that keeps the queue; an `Exclusion` from there to every process. */
 export const reservationMethods = { reserve: 44, exclude: 45 } as const;
@@ -15,21 +16,44 @@ export const reservationLimits = {
   ageMsMax: 60_000,
 } as const;
 
-/** Replaces whatever the id holds or waits for. Without keys, it only releases that. */
-export interface ReservationRequest {
-  readonly id: string;
+const records = {
+  /** Replaces whatever the id holds or waits for. Without keys, it only releases that. */
+  ReservationRequest: {
+    id: "string",
+    keys: "Keys",
+    /** How long the request may hold the keys. */
+    ttlMs: "uint",
+    /** The principal, whose share of the queue is limited. */
+    owner: "string",
+    /** The time since the transaction's first start. The oldest waiter is served first. */
+    ageMs: "uint",
+    /** How long the request may wait. */
+    waitMs: "uint",
+    /** Routers hold back other transactions that update the keys. */
+    isExclusive: "boolean",
+  },
+  /** The keys of an exclusive reservation. One without keys ends the exclusion of its id. */
+  Exclusion: { id: "string", keys: "Keys", ttlMs: "uint" },
+} as const;
+
+type Schema = typeof records & {
   /** Digests of the keys with their keyspaces, all different. */
-  readonly keys: readonly string[];
-  /** The principal, whose share of the queue is limited. */
-  readonly owner: string;
-  /** The time since the transaction's first start. The oldest waiter is served first. */
-  readonly ageMs: number;
-  /** How long the request may wait, and how long it may then hold the keys. */
-  readonly waitMs: number;
-  readonly ttlMs: number;
-  /** Routers hold back other transactions that update the keys. */
-  readonly isExclusive: boolean;
-}
+  readonly Keys: Field<readonly string[]>;
+};
+
+const textOf = (element: unknown): string => new FieldReader([element], "reserved key").text();
+const schema: Schema = { ...records, Keys: scalar((r) => [...new Set(r.list(textOf))]) };
+
+export type ReservationRequest = TypeOf<Schema, "ReservationRequest">;
+export type Exclusion = TypeOf<Schema, "Exclusion">;
+
+const request = codecOf(schema, "ReservationRequest");
+export const encodeReservationRequest: Codec<ReservationRequest>["encode"] = request.encode;
+export const decodeReservationRequest: Codec<ReservationRequest>["decode"] = request.decode;
+
+const exclusion = codecOf(schema, "Exclusion");
+export const encodeExclusion: Codec<Exclusion>["encode"] = exclusion.encode;
+export const decodeExclusion: Codec<Exclusion>["decode"] = exclusion.decode;
 
 /**
  * - `free`: granted at once.
@@ -40,35 +64,6 @@ export interface ReservationRequest {
 export const reservationResults = ["free", "granted", "waiting", "full", "released"] as const;
 export type ReservationResult = (typeof reservationResults)[number];
 
-/** The keys of an exclusive reservation. One without keys ends the exclusion of its id. */
-export type Exclusion = Pick<ReservationRequest, "id" | "keys" | "ttlMs">;
-
-export function encodeExclusion({ id, keys, ttlMs }: Exclusion): Uint8Array {
-  return encode([id, keys, ttlMs]);
-}
-
-/** @throws ProtocolError */
-export function decodeExclusion(bytes: Uint8Array): Exclusion {
-  return readExclusion(FieldReader.of(bytes, "exclusion"));
-}
-
-export function encodeReservationRequest(request: ReservationRequest): Uint8Array {
-  const { id, keys, ttlMs, owner, ageMs, waitMs, isExclusive } = request;
-  return encode([id, keys, ttlMs, owner, ageMs, waitMs, isExclusive]);
-}
-
-/** @throws ProtocolError */
-export function decodeReservationRequest(bytes: Uint8Array): ReservationRequest {
-  const f = FieldReader.of(bytes, "reservation request");
-  return {
-    ...readExclusion(f),
-    owner: f.text(),
-    ageMs: f.integer(),
-    waitMs: f.integer(),
-    isExclusive: f.boolean(),
-  };
-}
-
 export function encodeReservationResult(result: ReservationResult): Uint8Array {
   return Uint8Array.of(reservationResults.indexOf(result));
 }
@@ -76,9 +71,4 @@ export function encodeReservationResult(result: ReservationResult): Uint8Array {
 /** @returns undefined for a result that this build does not know */
 export function decodeReservationResult(bytes: Uint8Array): ReservationResult | undefined {
   return reservationResults[bytes[0] ?? -1];
-}
-
-function readExclusion(f: FieldReader): Exclusion {
-  const textOf = (element: unknown): string => new FieldReader([element], "reserved key").text();
-  return { id: f.text(), keys: [...new Set(f.list(textOf))], ttlMs: f.integer() };
 }

@@ -1,6 +1,6 @@
 import { type Codec, codecOf, type TypeOf } from "../codec/schema.ts";
 
-/** The RPC method by which the placement leader has a node hash one replica (R106). Needs `gates.scrub`. */
+/** The RPC method by which the placement leader has a node hash one replica (R106). */
 export const scrubMethod = 18;
 
 /** Placement also stores these records, as the evidence of a mismatch. */

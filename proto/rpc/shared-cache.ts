@@ -2,51 +2,45 @@
  * The messages by which processes use each other's caches (ADR 124).
  * @module
  */
-import { encode, FieldReader } from "../codec/msgpack.ts";
-import type { Address } from "../ids.ts";
+import { FieldReader } from "../codec/msgpack.ts";
+import { type Codec, codecOf, type Field, scalar, type TypeOf } from "../codec/schema.ts";
 
 /** A `CacheRequest` from any process to any other. */
 export const sharedCacheMethod = 47;
 
-export interface CacheRequest {
-  readonly cache: string;
-  /** The principal. A request reaches only its entries. */
-  readonly owner: string;
-  /** `get`, `has`, which omits the values, or `clear`. A process ignores any other. */
-  readonly action: string;
-  readonly names: readonly string[];
-}
+const records = {
+  CacheRequest: {
+    cache: "string",
+    /** The principal. A request reaches only its entries. */
+    owner: "string",
+    /** `get`, `has`, which omits the values, or `clear`. A process ignores any other. */
+    action: "string",
+    names: "string[]",
+  },
+  CacheResponse: {
+    entries: "CacheEntry[]",
+    /** The addresses of the stateless routers, which only placement's leader knows. */
+    routers: "string[]",
+  },
+} as const;
 
-export interface CacheResponse {
-  readonly entries: readonly (readonly [name: string, value: string])[];
-  /** The stateless routers, which only placement's leader knows. */
-  readonly routers: readonly Address[];
-}
+type Schema = typeof records & { readonly CacheEntry: Field<readonly [name: string, value: string]> };
 
-export function encodeCacheRequest({ cache, owner, action, names }: CacheRequest): Uint8Array {
-  return encode([cache, owner, action, names]);
-}
-
-/** @throws ProtocolError */
-export function decodeCacheRequest(bytes: Uint8Array): CacheRequest {
-  const f = FieldReader.of(bytes, "cache request");
-  return { cache: f.text(), owner: f.text(), action: f.text(), names: f.list(textOf) };
-}
-
-export function encodeCacheResponse({ entries, routers }: CacheResponse): Uint8Array {
-  return encode([entries, routers]);
-}
-
-/** @throws ProtocolError */
-export function decodeCacheResponse(bytes: Uint8Array): CacheResponse {
-  const f = FieldReader.of(bytes, "cache response");
-  const entries = f.list((element) => {
-    const entry = new FieldReader(element, "cache entry");
+const schema: Schema = {
+  ...records,
+  CacheEntry: scalar((r) => {
+    const entry = new FieldReader(r.any(), "cache entry");
     return [entry.text(), entry.text()] as const;
-  });
-  return { entries, routers: f.list(textOf) };
-}
+  }),
+};
 
-function textOf(element: unknown): string {
-  return new FieldReader([element], "name in a cache message").text();
-}
+export type CacheRequest = TypeOf<Schema, "CacheRequest">;
+export type CacheResponse = TypeOf<Schema, "CacheResponse">;
+
+const request = codecOf(schema, "CacheRequest");
+export const encodeCacheRequest: Codec<CacheRequest>["encode"] = request.encode;
+export const decodeCacheRequest: Codec<CacheRequest>["decode"] = request.decode;
+
+const response = codecOf(schema, "CacheResponse");
+export const encodeCacheResponse: Codec<CacheResponse>["encode"] = response.encode;
+export const decodeCacheResponse: Codec<CacheResponse>["decode"] = response.decode;

@@ -5,17 +5,18 @@ import {
   commandTag,
   compareHolds,
   concatBytes,
-  dateMsMax,
+  counterContentType,
   type Expired,
   equalBytes,
+  expiryAfter,
   hasBasicEncoding,
-  type Lifetime,
-  latin1Of,
+  hasLifetimeEnded,
   lifetimeOf,
   noAttribution,
   type OverLimit,
   operationTags,
   type PutOp,
+  parseCounter,
   repeatsWrite,
   type StoredValue,
   type TouchOp,
@@ -26,6 +27,7 @@ import {
   type TxnOpRejection,
   type TxnOpResult,
   type TxnResponse,
+  touchHolds,
   txnKeys,
   txnReadBytesMax,
 } from "#proto";
@@ -290,9 +292,9 @@ export class TxnEvaluator {
     const { key, value, contentType, lifetime, compare } = op;
     if (compare !== undefined && hasValue(current, compare.value) !== compare.equal)
       return "precondition_failed";
-    if (this.#hasEnded(lifetime)) return this.#delete(key, current);
+    if (hasLifetimeEnded(lifetime, this.#nowMs)) return this.#delete(key, current);
     const revision = this.#writes.nextRevision();
-    const expiresMs = this.#expiryOf(lifetime, current);
+    const expiresMs = expiryAfter(lifetime, this.#nowMs, current?.expiresMs);
     const attached = lifetime?.kind === "kept" ? current : op;
     const end = expiresMs === undefined ? leaseFields(attached) : { expiresMs };
     this.#writes.put(key, { revision, contentType, value, ...end });
@@ -308,18 +310,17 @@ export class TxnEvaluator {
   }
 
   #increment({ key, by, ttlMs }: OpOf<"increment">, current: StoredValue | undefined): Outcome {
-    const before = current === undefined ? 0 : parseInteger(current.value);
+    const before = current === undefined ? 0 : parseCounter(current.value);
     if (before === undefined) return "not_a_number";
     // Both are safe integers, so the sum is either exact or out of range.
     const value = before + by;
     if (!Number.isSafeInteger(value)) return "out_of_range";
     const revision = this.#writes.nextRevision();
-    const expiry = expiryField(current === undefined ? this.#expiryOf(lifetimeOf(ttlMs)) : current.expiresMs);
-    // A client reads a JSON number as a number, and text as a string.
-    const isJson = this.#shard.keepsJson && current !== undefined && /[/+]json\b/.test(current.contentType);
+    const expiresMs = current === undefined ? expiryAfter(lifetimeOf(ttlMs), this.#nowMs) : current.expiresMs;
+    const expiry = expiryField(expiresMs);
     this.#writes.put(key, {
       revision,
-      contentType: isJson ? current.contentType : "text/plain",
+      contentType: counterContentType(this.#shard.keepsJson ? current?.contentType : undefined),
       value: Buffer.from(String(value)),
       ...expiry,
       ...leaseFields(current),
@@ -337,27 +338,15 @@ export class TxnEvaluator {
   }
 
   /** Keeps the value and its revision. The new lifetime replaces a lease. */
-  #touch({ key, lifetime, ifEnding, ifMoved }: TouchOp, current: StoredValue | undefined): Outcome {
+  #touch(op: TouchOp, current: StoredValue | undefined): Outcome {
+    const { key, lifetime } = op;
     if (current === undefined) return "not_found";
-    const expiresMs = this.#expiryOf(lifetime, current);
-    const endingHolds = ifEnding === undefined || ifEnding === (current.expiresMs !== undefined);
-    const moveHolds = ifMoved === undefined || ifMoved === directionOf(current.expiresMs, expiresMs);
-    if (!endingHolds || !moveHolds) return "precondition_failed";
-    if (this.#hasEnded(lifetime)) return this.#delete(key, current);
+    const expiresMs = expiryAfter(lifetime, this.#nowMs, current.expiresMs);
+    if (!touchHolds(op, current.expiresMs, expiresMs)) return "precondition_failed";
+    if (hasLifetimeEnded(lifetime, this.#nowMs)) return this.#delete(key, current);
     const { revision, contentType, value } = current;
     this.#writes.put(key, { revision, contentType, value, ...expiryField(expiresMs) });
     return { kind: "touched", revision, ...expiryField(expiresMs) };
-  }
-
-  #expiryOf(lifetime: Lifetime | undefined, current?: StoredValue): number | undefined {
-    if (lifetime?.kind === "for") return Math.min(this.#nowMs + lifetime.ms, dateMsMax);
-    if (lifetime?.kind === "until") return lifetime.ms;
-    return lifetime?.kind === "kept" ? current?.expiresMs : undefined;
-  }
-
-  /** A `kept` TTL may have ended too, but that key is left to regular expiry (R26). */
-  #hasEnded(lifetime: Lifetime | undefined): boolean {
-    return lifetime?.kind === "until" && lifetime.ms <= this.#nowMs;
   }
 }
 
@@ -382,20 +371,4 @@ function matches(revisions: "any" | readonly number[], revision: number): boolea
 
 function expiryField(expiresMs: number | undefined): { expiresMs?: number } {
   return expiresMs === undefined ? {} : { expiresMs };
-}
-
-/** Which way an expiry moves. No TTL counts as the latest expiry. */
-function directionOf(
-  beforeMs: number = Number.POSITIVE_INFINITY,
-  afterMs: number = Number.POSITIVE_INFINITY,
-): "later" | "sooner" | undefined {
-  if (beforeMs === afterMs) return undefined;
-  return afterMs > beforeMs ? "later" : "sooner";
-}
-
-/** Parses a safe decimal integer as Redis does: no spaces and no leading zeros. */
-function parseInteger(value: Uint8Array): number | undefined {
-  const text = value.length > 17 ? "" : latin1Of(value);
-  const number = /^(?:0|-?[1-9][0-9]*)$/.test(text) ? Number(text) : Number.NaN;
-  return Number.isSafeInteger(number) ? number : undefined;
 }

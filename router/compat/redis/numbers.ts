@@ -1,4 +1,4 @@
-import { dateMsMax, type Lifetime, latin1Of } from "#proto";
+import { dateMsMax, type Lifetime, latin1Of, parseCounter } from "#proto";
 import type { WorkContext } from "./command.ts";
 import { LimitError, ReplyError } from "./reply.ts";
 
@@ -12,9 +12,8 @@ export const integerLimit = "a counter and its increment are limited to 2^53 - 1
 
 /** @throws ReplyError */
 export function integerIn(argument: Uint8Array): number {
-  const text = argument.length > 17 ? "" : latin1Of(argument);
-  const number = integerSyntax.test(text) ? Number(text) : Number.NaN;
-  if (Number.isSafeInteger(number)) return number;
+  const number = parseCounter(argument);
+  if (number !== undefined) return number;
   throw int64In(argument) === undefined ? notAnInteger() : new LimitError(notAnIntegerText, integerLimit);
 }
 

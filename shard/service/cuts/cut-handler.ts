@@ -137,6 +137,8 @@ export class CutHandler {
       }
       case "cancel":
         return respond(pending, { kind: "done" });
+      case "renew":
+        return this.#apply(pending, { kind: "renew", ...step.cut });
       default:
         return this.#apply(pending, step);
     }

@@ -1,5 +1,7 @@
 import {
-  dateMsMax,
+  counterContentType,
+  expiryAfter,
+  hasLifetimeEnded,
   type Lifetime,
   latin1Of,
   type PutOp,
@@ -7,6 +9,7 @@ import {
   type TxnOp,
   type TxnOpFailure,
   type TxnOpResult,
+  touchHolds,
 } from "#proto";
 import { invariant } from "#runtime";
 import { integerIn } from "../numbers.ts";
@@ -137,11 +140,11 @@ export class LocalKeys {
     if (forbidden !== undefined) return "precondition_failed";
     if (compare !== undefined && (current?.value === latin1Of(compare.value)) !== compare.equal)
       return "precondition_failed";
-    if (this.#hasEnded(lifetime)) return this.#delete(key, entry);
+    if (hasLifetimeEnded(lifetime, this.#nowMs)) return this.#delete(key, entry);
     const value = latin1Of(op.value);
     if (lifetime.kind === "kept") this.#setValue(key, entry, value, contentType);
     else {
-      const expiresMs = this.#expiryOf(lifetime);
+      const expiresMs = expiryAfter(lifetime, this.#nowMs);
       this.#set(key, entry, { current: { value, contentType, expiresMs }, change: "value", lifetime });
     }
     return { kind: "put", revision };
@@ -155,27 +158,22 @@ export class LocalKeys {
     return { kind: "deleted", deleted, revision };
   }
 
-  #touch({ lifetime, ifEnding, ifMoved }: TouchOp, key: string, entry: Entry): TxnOpResult | TxnOpFailure {
+  #touch(op: TouchOp, key: string, entry: Entry): TxnOpResult | TxnOpFailure {
+    const { lifetime } = op;
     const { current } = entry;
     if (current === undefined) return "not_found";
-    if (ifEnding !== undefined && ifEnding !== (current.expiresMs !== undefined))
-      return "precondition_failed";
-    const expiresMs = this.#expiryOf(lifetime);
-    const beforeMs = current.expiresMs ?? Number.POSITIVE_INFINITY;
-    const afterMs = expiresMs ?? Number.POSITIVE_INFINITY;
-    if (ifMoved === "later" && afterMs <= beforeMs) return "precondition_failed";
-    if (ifMoved === "sooner" && afterMs >= beforeMs) return "precondition_failed";
-    if (this.#hasEnded(lifetime)) return this.#delete(key, entry);
+    const expiresMs = expiryAfter(lifetime, this.#nowMs, current.expiresMs);
+    if (!touchHolds(op, current.expiresMs, expiresMs)) return "precondition_failed";
+    if (hasLifetimeEnded(lifetime, this.#nowMs)) return this.#delete(key, entry);
     const change = entry.change === "value" ? "value" : "lifetime";
     this.#set(key, entry, { current: { ...current, expiresMs }, change, lifetime });
     return { kind: "touched", revision };
   }
 
   #increment(by: number, key: string, entry: Entry): TxnOpResult | TxnOpFailure {
-    const { value: text = "0", contentType = "" } = entry.current ?? {};
-    const value = integerIn(bytesOfText(text)) + by;
+    const value = integerIn(bytesOfText(entry.current?.value ?? "0")) + by;
     if (!Number.isSafeInteger(value)) return "out_of_range";
-    this.#setValue(key, entry, String(value), /[/+]json\b/.test(contentType) ? contentType : "text/plain");
+    this.#setValue(key, entry, String(value), counterContentType(entry.current?.contentType));
     return { kind: "counted", value, revision };
   }
 
@@ -188,15 +186,6 @@ export class LocalKeys {
   #set(key: string, before: Entry, after: Entry): void {
     this.#valueBytes += (after.current?.value.length ?? 0) - (before.current?.value.length ?? 0);
     this.#entries.set(key, after);
-  }
-
-  #expiryOf(lifetime: Lifetime): number | undefined {
-    if (lifetime.kind === "for") return Math.min(this.#nowMs + lifetime.ms, dateMsMax);
-    return lifetime.kind === "until" ? lifetime.ms : undefined;
-  }
-
-  #hasEnded(lifetime: Lifetime): boolean {
-    return lifetime.kind === "until" && lifetime.ms <= this.#nowMs;
   }
 }
 

@@ -102,7 +102,7 @@ export class AdminHandlers {
     router.admin(request, leftMs, (now) => {
       if (now.kind === "ok" && stateOf(now.body) !== "running") {
         const replayed = outcome.kind === "ok" && outcome.replayed === true;
-        this.#respond(exchange, { ...now, status: 200, replayed });
+        this.#respond(exchange, { ...now, status: 200, ...(replayed && { replayed }) });
         return;
       }
       const pauseMs = Math.min(backoffMs(pollBackoff, pauses), leftMs);

@@ -1,9 +1,9 @@
 import {
   type Address,
-  decodeRateDemands,
-  encodeRateParts,
   type RateDemand,
   type RatePart,
+  rateDemandsCodec,
+  ratePartsCodec,
   wholeRate,
 } from "#proto";
 import type { Clock } from "#runtime";
@@ -36,14 +36,14 @@ export class DemandLedger {
    */
   readonly serve: RpcHandler = (from, body, reply) => {
     const nowMs = this.#clock.nowMs();
-    const own = decodeRateDemands(body);
+    const own = rateDemandsCodec.decode(body).demands;
     this.#reports.set(from.address, {
       atMs: nowMs,
       demands: new Map(own.map((one) => [one.principal, one])),
     });
     for (const [address, { atMs }] of this.#reports)
       if (nowMs - atMs > demandKeepMs) this.#reports.delete(address);
-    reply(encodeRateParts(own.map((demand) => this.#partOf(demand))));
+    reply(ratePartsCodec.encode({ parts: own.map((demand) => this.#partOf(demand)) }));
   };
 
   #partOf({ principal, requests, bytes }: RateDemand): RatePart {

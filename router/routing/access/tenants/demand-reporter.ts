@@ -1,9 +1,9 @@
 import {
   addressOf,
-  decodeRateParts,
-  encodeRateDemands,
   ProtocolError,
   type RatePart,
+  rateDemandsCodec,
+  ratePartsCodec,
   ratesMethod,
 } from "#proto";
 import type { Cancel, Clock } from "#runtime";
@@ -68,7 +68,7 @@ export class DemandReporter {
     if (demands.length === 0) return;
     this.#reportWithin(intervalMs);
     const limiters = [...this.#active];
-    const body = encodeRateDemands(demands);
+    const body = rateDemandsCodec.encode({ demands });
     const round = ++this.#rounds;
     const members = cache.placementMembers;
     const best: RatePart[] = [];
@@ -97,7 +97,7 @@ export class DemandReporter {
 
 function partsOf(result: RpcResult): readonly RatePart[] | undefined {
   try {
-    return result.ok ? decodeRateParts(result.body) : undefined;
+    return result.ok ? ratePartsCodec.decode(result.body).parts : undefined;
   } catch (error) {
     if (error instanceof ProtocolError) return undefined;
     throw error;

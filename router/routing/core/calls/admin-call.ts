@@ -153,7 +153,8 @@ export class AdminCall {
       this.#retryLater();
       return;
     }
-    if (response.kind === "ok" && this.#hasMadeChange) response = { ...response, replayed: false };
+    if (response.kind === "ok" && this.#hasMadeChange)
+      response = { kind: "ok", status: response.status, body: response.body };
     if (response.kind !== "not_leader") {
       if (node !== undefined) cache.setPlacementLeader(node);
       this.#finish({ ...response, ...(node === undefined ? {} : { servedBy: node }) });

@@ -198,7 +198,10 @@ export class Snapshots {
   *#renew(admitted: Admitted, id: string, decoded: SnapshotId): Procedure<RenewOutcome> {
     const { ttlMs } = decoded;
     const expiresMs = Math.floor(this.#context.clock.wallMicros() / 1000) + ttlMs;
-    const results = yield* this.#inScope(admitted, id, decoded, (name) => ({ kind: "renew", name, ttlMs }));
+    const results = yield* this.#inScope(admitted, id, decoded, (name) => ({
+      kind: "renew",
+      cut: { name, ttlMs },
+    }));
     const isOpen = results.length > 0 && results.every(({ result }) => result.kind === "done");
     return isOpen ? { kind: "renewed", expiresMs } : this.#failure("snapshot_gone", snapshotGoneText);
   }
