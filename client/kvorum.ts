@@ -1,4 +1,4 @@
-import { adminOf, type ClientAdmin } from "./admin/admin.ts";
+import { type Admin, adminOf } from "./admin/admin.ts";
 import { keyspaceMethod } from "./arguments/arguments.ts";
 import { addChecks, warnings } from "./arguments/check.ts";
 import { handlesOf } from "./base/handles.ts";
@@ -25,7 +25,7 @@ let spaceOfClient: (kv: Kvorum) => Space;
  */
 export class Kvorum extends View<Value> {
   readonly #space: Space;
-  #admin: ClientAdmin | undefined;
+  #admin: Admin | undefined;
 
   static {
     spaceOfClient = (kv) => kv.#space;
@@ -49,7 +49,7 @@ export class Kvorum extends View<Value> {
   }
 
   /** The admin API: nodes, shards, keyspaces and cluster settings. */
-  get admin(): ClientAdmin {
+  get admin(): Admin {
     this.#admin ??= adminOf(this.#space.caller);
     return this.#admin;
   }

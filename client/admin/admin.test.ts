@@ -1,6 +1,6 @@
 import { expect, expectTypeOf, it } from "vitest";
 import { ClientFixture, problem, type ScriptedResponse } from "../testing/fixture.ts";
-import type { Admin, ScrubAdmin } from "./admin.ts";
+import type { Admin, ClientAdmin, ScrubAdmin } from "./admin.ts";
 
 const running = { id: "12", kind: "drain", state: "running", reason: "asked for" };
 
@@ -48,20 +48,12 @@ it.each<{ name: string; last: ScriptedResponse; comesTo: object }>([
   expect(fixture.nowMs).toBeLessThanOrEqual(3_000);
 });
 
-it("an implementation of release 0.7.0 needs no dry runs of moves and settings", () => {
-  const double = {
-    moveReplica: async (shard, { to }) => ({ operation: `${shard} ${to}` }),
-    changeSettings: async (fields) => fields,
-  } satisfies Partial<Admin>;
-  expectTypeOf(double).toExtend<Pick<Admin, "moveReplica" | "changeSettings">>();
-});
-
-it("kv.admin has the types of all its methods, and still is an Admin and a ScrubAdmin", async () => {
+it("kv.admin has the types of all its methods, under each documented name", async () => {
   const fixture = new ClientFixture();
   const { admin } = fixture.kv;
-  expectTypeOf(admin).toExtend<Admin>();
-  expectTypeOf(admin).toExtend<ScrubAdmin>();
-  expectTypeOf<Admin>().not.toHaveProperty("startScrub");
+  expectTypeOf(admin).toEqualTypeOf<Admin>();
+  expectTypeOf(admin).toEqualTypeOf<ScrubAdmin>();
+  expectTypeOf(admin).toEqualTypeOf<ClientAdmin>();
   fixture.answer = () => ({ body: {} });
   const preview = admin.changeSettings({ replicas: 1, dry_run: true });
   expectTypeOf(preview).resolves.toHaveProperty("warnings").toEqualTypeOf<readonly string[]>();

@@ -26,6 +26,8 @@ export interface PlanOptions {
  * HTTP API, which every node documents at `/docs`. `Fields<"Drain">` is its object `Drain`, `Returns<"Plan">`
  * a promise of its object `Plan`, and `List<"Node">` a promise of the `Node` objects of all pages. A
  * long-running change returns an operation id: see `waitForOperation`.
+ *
+ * The interface gains members with the admin API, so a test double implements a `Pick` of it.
  */
 export interface Admin {
   /** Gets the cluster's status. */
@@ -72,12 +74,12 @@ export interface Admin {
   mergeShards(shard: number, fields: Fields<"Merge">, options?: Call): Returns<"Begun">;
   /** Transfers a shard's leadership. */
   transferLeader(shard: number, fields: Fields<"LeaderTransfer">, options?: Call): Returns<"Begun">;
-  /** A dry run returns only `warnings`. The type also admits test doubles without dry runs. */
+  /** A dry run returns only `warnings`. */
   moveReplica(
     shard: number,
     fields: Fields<"Move"> & { readonly dry_run: true },
     options?: Call,
-  ): Promise<ApiType<"Preview"> | ApiType<"Begun">>;
+  ): Returns<"Preview">;
   /** Moves a replica to another node. */
   moveReplica(shard: number, fields: Fields<"Move">, options?: Call): Returns<"Begun">;
   /** Redistributes a shard's replicas and leader. */
@@ -111,11 +113,8 @@ export interface Admin {
   cancelOperation(operation: string, fields?: None, options?: Call): Returns<"Operation">;
   /** Gets the cluster settings. */
   getSettings(fields?: None, options?: Call): Returns<"Settings">;
-  /** A dry run returns only `warnings`. The type also admits test doubles without dry runs. */
-  changeSettings(
-    fields: Fields<"Settings"> & { readonly dry_run: true },
-    options?: Call,
-  ): Promise<ApiType<"Preview"> | ApiType<"Settings">>;
+  /** A dry run returns only `warnings`. */
+  changeSettings(fields: Fields<"Settings"> & { readonly dry_run: true }, options?: Call): Returns<"Preview">;
   /** Changes cluster settings atomically. */
   changeSettings(fields: Fields<"Settings">, options?: Call): Returns<"Settings">;
   /** Lists keyspaces. */
@@ -143,6 +142,12 @@ export interface Admin {
   requestArchiveBase(archive: string, fields?: None, options?: Call): Returns<"ArchiveReceipt">;
   /** Removes the record of a retired archive; its objects stay. */
   forgetArchive(archive: string, fields?: None, options?: Call): Returns<"ArchiveReceipt">;
+  /** Gets the results of the comparisons of replicas, and the progress of a requested scrub. */
+  getScrub(fields?: None, options?: Call): Returns<"Scrub">;
+  /** Starts a scrub. It has ended when the `run` of `getScrub` is no longer running. */
+  startScrub(fields?: Fields<"NewScrub">, options?: Call): Returns<"ScrubReceipt">;
+  /** Cancels the requested scrub; background checks continue. */
+  cancelScrub(fields?: None, options?: Call): Returns<"ScrubReceipt">;
   /** Gets the cluster's state as a standby, with its position and lag. */
   getStandby(fields?: None, options?: Call): Returns<"Standby">;
   /** Makes the cluster reject writes until `promote`. */
@@ -198,28 +203,13 @@ export interface Admin {
   waitForOperation(operation: string, options?: Call): Returns<"Operation">;
 }
 
-/** The admin API with the comparison of replicas. A test double of `Admin` need not have these methods. */
-export interface ScrubAdmin extends Admin {
-  /** Gets the results of the comparisons of replicas, and the progress of a requested scrub. */
-  getScrub(fields?: None, options?: Call): Returns<"Scrub">;
-  /** Starts a scrub. It has ended when the `run` of `getScrub` is no longer running. */
-  startScrub(fields?: Fields<"NewScrub">, options?: Call): Returns<"ScrubReceipt">;
-  /** Cancels the requested scrub; background checks continue. */
-  cancelScrub(fields?: None, options?: Call): Returns<"ScrubReceipt">;
-}
+/** Another name for `Admin`. */
+export type ScrubAdmin = Admin;
 
-/**
- * The type of `kv.admin`. It gains members with the admin API, so a test double implements `Admin`,
- * `ScrubAdmin` or a `Pick` of this type instead.
- */
-export interface ClientAdmin extends ScrubAdmin {
-  /** A dry run returns only `warnings`. */
-  changeSettings(fields: Fields<"Settings"> & { readonly dry_run: true }, options?: Call): Returns<"Preview">;
-  /** Changes cluster settings atomically. */
-  changeSettings(fields: Fields<"Settings">, options?: Call): Returns<"Settings">;
-}
+/** Another name for `Admin`. */
+export type ClientAdmin = Admin;
 
-type RoutedMethods = Omit<ClientAdmin, "waitForOperation">;
+type RoutedMethods = Omit<Admin, "waitForOperation">;
 
 /**
  * Method and path. `*` stands for the first argument. A field named after `?` goes in the query instead of
@@ -347,7 +337,7 @@ export function adminMethodsOf(
   return Object.fromEntries(methods);
 }
 
-export function adminOf(caller: Caller): ClientAdmin {
+export function adminOf(caller: Caller): Admin {
   const rejecting: Record<string, Signature> = {
     waitForOperation: { operation: nameOrId, options: callOptions },
   };
@@ -355,7 +345,7 @@ export function adminOf(caller: Caller): ClientAdmin {
     const subjects = path.includes("*") ? { [/(\w+)s\/\*/.exec(path)?.[1] ?? "id"]: nameOrId } : {};
     rejecting[name] = { ...subjects, fields: fieldsOf(hasBody), options: callOptions };
   }
-  const admin: ClientAdmin = {
+  const admin: Admin = {
     ...adminMethodsOf((request, options) => send(caller, request, options)),
     async waitForOperation(id, options = {}) {
       const deadline = new Deadline(caller, options);

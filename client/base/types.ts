@@ -342,7 +342,7 @@ export type Change<T> = {
   | { readonly type: "reset" }
 );
 
-/** The option of a watch that yields whole transactions. It needs cluster version 6. */
+/** The option of a watch that yields whole transactions. */
 export interface Ordered {
   readonly order: "commit";
 }
@@ -389,7 +389,7 @@ export interface Watch<T, Event = Change<T>> extends AsyncIterable<Event> {
 export interface LiveOptions extends Call, OnInvalid {
   /**
    * The map always shows a state that existed, never a part of a transaction: it changes all keys of one
-   * before it calls a listener. Changes wait for all shards of the range. Needs cluster version 6.
+   * before it calls a listener. Changes wait for all shards of the range.
    */
   readonly consistent?: boolean | undefined;
 }

@@ -96,13 +96,16 @@ it("R24: one failed operation fails the call, and the others of its batch are li
 });
 
 /** Two shards that meet at the key "3". */
-function openRouted(answer: ClientFixture["answer"], offer: object = { max_group_ops: 25 }) {
+function openRouted(answer: ClientFixture["answer"]) {
   const fixture = new ClientFixture();
-  const shards = ["", "3"].map((start) => ({ start: btoa(start), leader: "n3" }));
+  const shards = ["", "3"].map((start) => ({ start: btoa(start), leader: "n3", voters: [] }));
   fixture.answer = (request) =>
     request.what.startsWith("POST")
       ? answer(request)
-      : { body: { partition: "range", shards, ...offer }, headers: { "kvorum-served-by": request.server } };
+      : {
+          body: { partition: "range", shards, max_group_ops: 25 },
+          headers: { "kvorum-served-by": request.server },
+        };
   return { fixture, batches: () => fixture.trail.filter((line) => line.includes("POST")) };
 }
 
@@ -113,14 +116,13 @@ it("groups the keys of a batch by shard, and sends a batch for one shard to its 
   expect(batches()).toEqual(["n1 POST /v1/batch?groups=23.25.12", "n3 POST /v1/batch?groups=3"]);
 });
 
-it("R11: sends no groups unless the routes offer them, nor with a lease", async () => {
-  const [older, newer] = [openRouted(applying, {}), openRouted(applying)];
-  await older.fixture.settle(older.fixture.kv.putMany(entries(60)));
-  await newer.fixture.settle(newer.fixture.kv.putMany(entries(60), { lease: "0".repeat(32) }));
-  expect([...older.batches(), ...newer.batches()]).toEqual(Array(2).fill("n1 POST /v1/batch"));
+it("sends no groups with a lease", async () => {
+  const { fixture, batches } = openRouted(applying);
+  await fixture.settle(fixture.kv.putMany(entries(60), { lease: "0".repeat(32) }));
+  expect(batches()).toEqual(["n1 POST /v1/batch"]);
 });
 
-it("R11: resends a batch without its groups if its only attempt was rejected", async () => {
+it("R22: resends a batch without its groups if its only attempt was rejected", async () => {
   const { fixture, batches } = openRouted((request) =>
     request.what.includes("groups") ? problem(400, "bad_parameter") : applying(request),
   );
@@ -131,7 +133,7 @@ it("R11: resends a batch without its groups if its only attempt was rejected", a
 it.each<Behaviour>([
   "silence",
   { body: { results: [{ revision: 1 }, { error: { retryable: true, outcome: "not_applied" } }] } },
-])("R22: a batch that may have been applied keeps its groups past an older node", async (first) => {
+])("R22: a batch that may have been applied keeps its groups after a rejection", async (first) => {
   const script = [first, problem(400, "bad_parameter")];
   const ids = new Set<string | null>();
   const { fixture, batches } = openRouted((request) => {

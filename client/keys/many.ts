@@ -106,7 +106,7 @@ async function groupByShard(
   if (routes.table === undefined && fetching !== undefined)
     await atMost(caller.seams, routesWaitMs, options.signal, () => fetching);
   const { table } = routes;
-  if (table?.groupOpsMax === undefined) return undefined;
+  if (table === undefined) return undefined;
   const groups: EncodedWrite[][] = [];
   const open = new Map<object | undefined, EncodedWrite[]>();
   for (const write of batch) {

@@ -14,7 +14,7 @@ import type { Space } from "../requests/space.ts";
 import { idOf } from "../transactions/commit-slots.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
 import { escapeKey } from "../values/bytes.ts";
-import { QueueEntry, queueTimeoutError } from "./write-order.ts";
+import { queueTimeoutError, WriteEntry } from "./write-order.ts";
 
 /** The options that an operation of a batch can have. Any other belongs to a request of its own. */
 const batchOptions = new Set(["ttl", "keepTtl", "ifAbsent", "ifRevision"]);
@@ -60,11 +60,11 @@ export function enqueue(
   space: Pick<Space, "caller" | "keyspace" | "isUnordered">,
   keys: readonly WrittenKey[],
   kind?: string,
-): QueueEntry<Waiting> {
+): WriteEntry<Waiting> {
   const { caller, isUnordered } = space;
   const ids = isUnordered ? [] : keys.map(({ keyspace = space.keyspace, key }) => idOf({ keyspace, key }));
   if (ids.length > 0) OutsideWrites.check(caller);
-  return new QueueEntry(caller, ids.length <= 1 ? ids : new Set(ids), kind);
+  return new WriteEntry(caller, ids.length <= 1 ? ids : new Set(ids), kind);
 }
 
 /** @throws KvorumError `timeout` if the earlier writes take the whole timeout; or what the write throws */

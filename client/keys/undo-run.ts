@@ -2,15 +2,10 @@
  * Follows the cursor of `POST /v1/undo`, and adds up its pages, for the client and for the command.
  * @module
  */
+import type { ApiType } from "#proto";
 
-/** What a run needs of a page. A server of an earlier release omits some fields. */
-interface CountedPage {
-  readonly counts?: Readonly<Record<string, number | undefined>> | undefined;
-  readonly written?: number | undefined;
-  readonly first?: number | undefined;
-  readonly earliest?: number | undefined;
-  readonly cursor?: string | null | undefined;
-}
+/** What a run needs of a page. */
+type CountedPage = Pick<ApiType<"UndoPage">, "counts" | "written" | "first" | "earliest" | "cursor">;
 
 /**
  * One undo or dry run. Only the pages that arrive are added. A page that is repeated with the same cursor and
@@ -48,12 +43,13 @@ export class UndoRun<Page extends CountedPage> {
 
   async next(): Promise<Page> {
     const page = await this.#send(this.last?.cursor ?? undefined);
-    const { counts = {}, written = 0, first = this.first, earliest = 0 } = page;
+    const { counts, written, first = this.first, earliest } = page;
     this.last = page;
     this.written += written;
     this.first = first && Math.min(this.first ?? first, first);
     this.earliest = Math.max(this.earliest, earliest);
-    for (const result in counts) this.counts[result] = (this.counts[result] ?? 0) + (counts[result] ?? 0);
+    for (const [result, keys] of Object.entries(counts))
+      this.counts[result] = (this.counts[result] ?? 0) + keys;
     return page;
   }
 }

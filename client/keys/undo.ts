@@ -2,6 +2,7 @@
  * `undo`: fixes the times of the selection by a dry run, and then reverts it.
  * @module
  */
+import type { ApiType } from "#proto";
 import { afterPart, KvorumError } from "../base/errors.ts";
 import type { Call, Range, Time } from "../base/types.ts";
 import type { CallOptions, Query } from "../requests/caller.ts";
@@ -61,11 +62,8 @@ export interface Undone {
   readonly earliest: number;
 }
 
-interface Page {
-  readonly counts: Readonly<Record<"restored" | "deleted" | "unchanged", number>>;
+interface Page extends Omit<ApiType<"UndoPage">, "skipped"> {
   readonly skipped: readonly { readonly key: JsonBytes; readonly result: SkipReason }[];
-  readonly until: number;
-  readonly cursor: string | null;
 }
 
 /**

@@ -5,7 +5,7 @@ import { pause } from "../base/within.ts";
 import { Deadline } from "../requests/deadline.ts";
 import { leaseIdOf, repeatableMsOf, type Space } from "../requests/space.ts";
 import { CommitSlots, idOf } from "../transactions/commit-slots.ts";
-import { queuesOf } from "../transactions/key-queues.ts";
+import { contentionOf } from "../transactions/contention.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
 import { Reservation } from "../transactions/reservation.ts";
 import { textOf } from "../values/bytes.ts";
@@ -21,7 +21,7 @@ import { writtenEntry } from "../values/entry.ts";
 import { keepsLifetime } from "../values/lifetime.ts";
 import type { KeyPrefix } from "../values/ranges.ts";
 import { Rewrite } from "../values/rewrite.ts";
-import { type QueueEntry, updateHoldMsMax } from "./write-order.ts";
+import { updateHoldMsMax, type WriteEntry } from "./write-order.ts";
 
 /** Exponential backoff after a conflict. The cap is low, because a writer that waits long would never win. */
 const conflictBackoff: Backoff = { minMs: 10, maxMs: 100 };
@@ -38,7 +38,7 @@ export interface UpdateTarget<T> {
   readonly prefix: KeyPrefix;
   readonly key: Key;
   /** The call's place among the client's writes to the key. The writes of `keys` take none of their own. */
-  readonly queueEntry: Pick<QueueEntry, "wait" | "leave">;
+  readonly queueEntry: Pick<WriteEntry, "wait" | "leave">;
 }
 
 type Rewriting<T> = Pick<UpdateTarget<T>, "keys" | "codec">;
@@ -114,14 +114,14 @@ export async function update<T>(
   }
 
   await queueEntry.wait(deadline.leftMs, options);
-  const queues = queuesOf(caller);
-  const reservation = new Reservation(space, deadline, queues);
+  const contention = contentionOf(caller);
+  const reservation = new Reservation(space, deadline, contention);
   for (let conflicts = 0, runMs = 0; ; conflicts++) {
     const rewrite = new Rewrite();
     const outside = new OutsideWrites(caller);
     try {
       // The callback around a nested update may hold the reservation.
-      if (!outside.isNested && (conflicts > 0 || queues.isHot([idOf(own)])))
+      if (!outside.isNested && (conflicts > 0 || contention.isHot([idOf(own)])))
         await reservation.acquire([own], reservedRuns * runMs + reservedMarginMs, deadline.leftMs / 2, false);
       const startMs = caller.seams.nowMs();
       const entry = await run(rewriting(target, rewrite), outside);

@@ -5,7 +5,7 @@ import type { Call } from "../base/types.ts";
 import { conflict } from "../locks/renewal.ts";
 import { Deadline } from "../requests/deadline.ts";
 import { when } from "../requests/operations.ts";
-import { KeyQueues } from "../transactions/key-queues.ts";
+import { Contention } from "../transactions/contention.ts";
 import { Reservation } from "../transactions/reservation.ts";
 import { Alarm } from "./alarm.ts";
 import { JobAttempt } from "./attempt.ts";
@@ -46,7 +46,7 @@ export class Consumer<T> {
   readonly #head: HeadReader;
   readonly #ended = new AbortController();
   readonly #call: Call;
-  readonly #reservations = new KeyQueues();
+  readonly #contention = new Contention();
   readonly #pace = new ClaimPace();
   /** The slots that the consumer has taken for jobs that have not started. */
   #reserved = 0;
@@ -109,7 +109,7 @@ export class Consumer<T> {
     const alarm = this.#alarm;
     const { store, slots, rate } = this.#worker;
     const { caller, keyspace } = store.space;
-    const reservation = new Reservation(store.space, new Deadline(caller, this.#call), this.#reservations);
+    const reservation = new Reservation(store.space, new Deadline(caller, this.#call), this.#contention);
     try {
       const key = rate ? store.prefixOf(0) : holder.partition.prefix;
       if (rate || alarm.rivals > 0) await reservation.acquire([{ keyspace, key }], reservedMs, 0, false);

@@ -95,8 +95,8 @@ export async function sendBatch(
     const all = await caller.open(request, options, async (response, isInDoubt, replacesId) => {
       const reply = await replyOf(response);
       if (reply.status === 400) {
-        // The server is older, or an operation is invalid. Without its groups the batch has other records, so
-        // it must keep them if any attempt may have been applied (R22).
+        // An operation is invalid. Without its groups the batch has other records, so it must keep them if
+        // any attempt may have been applied (R22).
         if (last === undefined && !isInDoubt()) return undefined;
         throw new Unfinished({
           ...jsonOf<Problem>(reply),

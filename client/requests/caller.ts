@@ -51,7 +51,7 @@ const routesMs = 2_000;
 const sharedPath = /^\/v1(\/ks\/[^/]+)?\/(kv[/?]|txn$)/;
 /** A scan with a higher limit travels alone, because its page could delay the responses behind it. */
 const sharedScanLimitMax = 100;
-/** Grants and revocations, which a cluster that offers `.all` to sessions accepts there too. */
+/** Grants and revocations, which the server accepts inside a multiplexed request too. */
 const leasePath = /^\/v1\/leases(\/[^/]+)?$/;
 const exclusivePost = /^\/v1(\/snapshots$|(\/ks\/[^/]+)?\/undo\?)/;
 
@@ -210,8 +210,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     const isShortScan =
       Number(request.query?.["limit"]) <= sharedScanLimitMax &&
       /\/scan\?(?!.*&delimiter=)/.test(request.path);
-    const isSharedLease =
-      this.#session.sharesLeases && request.method !== "GET" && leasePath.test(request.path);
+    const mayShare = isShared || isShortScan || (request.method !== "GET" && leasePath.test(request.path));
     const route = this.leaders?.routeOf(request, this.seams.nowMs());
     const { signal } = options;
     const state = this.#begin(request, options, isShared && !request.hasLongResult);
@@ -219,7 +218,6 @@ export class Caller<R extends HttpResponse = HttpResponse> {
       const multiplexer = state.endpoints.all[at]?.multiplexer;
       outgoing.isScan = isShortScan;
       const isRouted = markRouted(outgoing, route, at);
-      const mayShare = isShared || isSharedLease || (isShortScan && multiplexer?.acceptsScans);
       const reply = await (multiplexer && mayShare
         ? multiplexer.send(outgoing, limit, signal)
         : this.#sendAlone(state.endpoints.urlAt(at), outgoing, limit, signal, replyOf));
@@ -230,10 +228,8 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         mayWait(failure, options);
         return doubting(outgoing, failure);
       }
-      if (isShortScan && multiplexer) multiplexer.acceptsScans = !!reply.headers.get("kvorum-multiplex");
       if (route && request.once) this.leaders?.onWritten(route, reply.headers.get("kvorum-served-by"));
       if (state.id && reply.headers.get("kvorum-sessions")) this.#session.onOffer(this.seams.nowMs());
-      if (state.sequence > 0) this.#session.coversAnyKeys ||= reply.headers.get("kvorum-sessions") === "all";
       return { result: reply };
     });
   }
@@ -265,7 +261,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
       return new CallState(request, endpoints, idempotencyKey);
     const sequence = allowsSession ? this.#session.begin(this.timeoutMs(options)) : 0;
     if (sequence === 0) return new CallState(request, endpoints, this.#ids.next());
-    return new CallState(request, endpoints, "", sequence, this.#session.ending(this.#ids.nowMs));
+    return new CallState(request, endpoints, "", sequence, this.#ids.nowMs);
   }
 
   /** Makes a call's attempts, in one span if the client has a tracer. */
@@ -400,7 +396,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
    * @throws TypeError if a header is invalid
    */
   #outgoing(
-    { request, id, sequence, ending, span }: CallState,
+    { request, id, sequence, startedMs, span }: CallState,
     { action, trace, traceparent = span?.traceparent }: CallOptions,
     ms: number,
   ): Outgoing {
@@ -412,7 +408,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     if (trace !== undefined) headers["kvorum-trace"] = "1";
     for (const name in headers) checkHeader(name, headers[name] ?? "");
     const isInSession = sequence > 0 && !id;
-    if (isInSession) headers["kvorum-session"] = this.#session.header(sequence, ending);
+    if (isInSession) headers["kvorum-session"] = this.#session.header(sequence, startedMs);
     const timeoutMs = Math.max(
       1,
       Math.floor(Math.min(serverMsMax, ms - Math.min(responseMarginMsMax, ms / 10))),
@@ -468,7 +464,7 @@ type Send<T> = (at: number, outgoing: Outgoing, limit: Limit) => Promise<Tried<T
  * @returns whether the attempt at this address follows a route
  */
 function markRouted(outgoing: Outgoing, route: Route | undefined, at: number): boolean {
-  if (route?.at !== at || !route.shard.voters) return false;
+  if (route?.at !== at) return false;
   outgoing.headers["kvorum-routed"] = "1";
   return true;
 }
@@ -518,8 +514,8 @@ class CallState {
   declare id: string;
   /** The write's number in the client session, or 0. */
   declare readonly sequence: number;
-  /** For a write with a sequence number: the end of its `Kvorum-Session` header. */
-  declare readonly ending: string;
+  /** For a write with a sequence number: when it started, by the servers' clock. */
+  declare readonly startedMs: number;
   /** The number of attempts, including those in flight. */
   started = 0;
   span: Span | undefined;
@@ -532,12 +528,12 @@ class CallState {
   /** The message of an address that leads to another cluster. It explains why the others are down (R137). */
   #misdirection: string | undefined;
 
-  constructor(request: Request, endpoints: Endpoints, id = "", sequence = 0, ending = "") {
+  constructor(request: Request, endpoints: Endpoints, id = "", sequence = 0, startedMs = 0) {
     this.request = request;
     this.endpoints = endpoints;
     this.id = id;
     this.sequence = sequence;
-    this.ending = ending;
+    this.startedMs = startedMs;
     this.#isIdUnused = id !== "" || sequence > 0;
   }
 
@@ -565,8 +561,7 @@ class CallState {
   failure(last: Failure, { idempotencyKey, action }: CallOptions): KvorumError {
     const { method, path, once } = this.request;
     // A final 409 or 412 is the recorded result for the idempotency key, so it covers all attempts. Other
-    // errors do not, and neither does `cross_shard`: during an upgrade, one router may reject what another
-    // has committed.
+    // errors do not, and neither does `cross_shard`, which a router can decide without that record.
     const isSettled =
       (last.status === 409 || last.status === 412) && !last.retryable && last.code !== "cross_shard";
     // A limit rejects a write without looking up its key, which an earlier call may have used.

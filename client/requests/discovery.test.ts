@@ -226,14 +226,11 @@ it("asks at most every ten seconds, probes a node once and for one pad, and keep
   expect([count("/v1/addresses"), count("/readyz"), f.timersAtMs]).toEqual([3, 3, []]);
 });
 
-it.each([404, 409])(
-  "keeps the given addresses of an older cluster, which responds with %d",
-  async (status) => {
-    const { f, cluster, callAfter } = following(["n1"]);
-    cluster.addresses = { status, body: {} };
-    expect([await callAfter(0), await callAfter(2_000), f.warnings]).toEqual(["lb", "lb", []]);
-  },
-);
+it.each([403, 404])("keeps the given addresses if the request for the others gets %d", async (status) => {
+  const { f, cluster, callAfter } = following(["n1"]);
+  cluster.addresses = { status, body: {} };
+  expect([await callAfter(0), await callAfter(2_000), f.warnings]).toEqual(["lb", "lb", []]);
+});
 
 it("contacts only the given addresses by default", async () => {
   const { f, callAfter } = following(["n1"], { discovery: undefined });

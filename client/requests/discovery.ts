@@ -167,7 +167,7 @@ export class Discovery {
         return known ?? (url ? { name, url, masked: new Map() } : []);
       });
     } else {
-      // The token may not list the addresses, or the cluster has none to give.
+      // The token may not list the addresses, or a proxy does not serve the route.
       if (!list && !rejection && reply && reply.status < 500) return;
       this.#isDoubted = true;
     }

@@ -31,8 +31,8 @@ it("fetches the routes of a busy client every ten seconds", () => {
 /** A client that knows two shards, which n1 and n2 lead. The second starts at `boundary`. */
 async function withRoutes(partition: string, boundary: string): Promise<Leaders> {
   const shards = [
-    { start: "", leader: "n1" },
-    { start: btoa(boundary), leader: "n2" },
+    { start: "", leader: "n1", voters: [] },
+    { start: btoa(boundary), leader: "n2", voters: [] },
   ];
   const body = new TextEncoder().encode(JSON.stringify({ partition, slots: 256, shards }));
   const get = async (_path: string, at = 0): Promise<Reply> => ({

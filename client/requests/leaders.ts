@@ -118,10 +118,10 @@ export class Leaders {
     let at = this.#addresses.get(shard.leader);
     const mayUseFollower = method === "GET" && query?.["consistency"] !== "leader";
     if (mayUseFollower && at !== undefined && this.#spreader.diverts(at, nowMs)) {
-      const followers = shard.voters?.flatMap((name) =>
+      const followers = shard.voters.flatMap((name) =>
         name === shard.leader ? [] : (this.#addresses.get(name) ?? []),
       );
-      at = this.#spreader.choose(at, followers ?? [], nowMs);
+      at = this.#spreader.choose(at, followers, nowMs);
     }
     return { at, shard, keyspace, isForOneKey };
   }
@@ -180,7 +180,7 @@ export class Leaders {
     keyspace.isDoubtful = false;
     keyspace.fetching = get(`${space}/routes`)
       .then((reply) => {
-        // An older cluster has no routes to give. A node that is starting or stopping has none yet.
+        // A node that is starting or stopping has no routes to give.
         keyspace.isOutdated ||= reply.status >= 500;
         if (reply.status !== 200) return;
         keyspace.table = new RouteTable(jsonOf(reply));

@@ -16,8 +16,12 @@ it("the client computes the same slot as the server, for hash tags too", () => {
 });
 
 it("a key of a range keyspace belongs to the last shard that starts at or before it", () => {
-  const shards = ["b", "m", "\xc3\xa9"].map((start, i) => ({ start: btoa(start), leader: `n${i + 1}` }));
-  const table = new RouteTable({ partition: "range", shards });
+  const shards = ["b", "m", "\xc3\xa9"].map((start, i) => ({
+    start: btoa(start),
+    leader: `n${i + 1}`,
+    voters: [],
+  }));
+  const table = new RouteTable({ partition: "range", max_group_ops: 1, shards });
   const leaders = ["a", "b", "lz", "m", "z", "\xc3\xa9x"].map((key) => table.shardOf(key)?.leader);
   expect(leaders).toEqual([undefined, "n1", "n1", "n2", "n2", "n3"]);
 });

@@ -2,14 +2,13 @@ import type { ApiType } from "#proto";
 
 export interface RoutedShard {
   leader: string | null;
-  /** Undefined if the server is of a release up to 0.9.0. */
-  readonly voters: readonly string[] | undefined;
+  readonly voters: readonly string[];
 }
 
 /** The leaders of one keyspace's shards. Keys are binary strings here: one character for each byte. */
 export class RouteTable {
-  /** The most operations in a group of a batch; undefined if the server accepts no groups. */
-  readonly groupOpsMax: number | undefined;
+  /** The most operations in a group of a batch. */
+  readonly groupOpsMax: number;
   readonly #slots: number | undefined;
   /** The shards, in key order. */
   readonly #shards: (RoutedShard & { readonly start: string })[];

@@ -83,5 +83,9 @@ it("a call that is in doubt keeps its sequence number and start, and ends as unk
   fixture.answer = () => (fixture.received.length === 1 ? "silence" : rejected);
   expect(await fixture.settle(fixture.kv.put("a", 1))).toMatchObject({ outcome: "unknown" });
   const [first, second, ...more] = fixture.received.map(({ headers }) => headers.get("kvorum-session"));
-  expect([first, second, more]).toEqual([expect.stringMatching(/^[\da-f]{16}\.1\.1\.\d{13}$/), first, []]);
+  expect([first, second, more]).toEqual([
+    expect.stringMatching(/^[\da-f]{16}\.1\.1\.\d{13}\.all$/),
+    first,
+    [],
+  ]);
 });

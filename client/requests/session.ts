@@ -14,8 +14,6 @@ const timeoutMsMax = 300_000;
  * each (R59; ADR 25). Each attempt carries the low watermark: the lowest number whose call has not ended.
  */
 export class WriteSession {
-  /** The cluster records the session's transactions in the session too, whatever their keys are. */
-  coversAnyKeys = false;
   readonly #newId: () => string;
   #id: string | undefined;
   #isOpen = false;
@@ -49,7 +47,6 @@ export class WriteSession {
   onRejected(): void {
     if (this.#isOpen) this.#writesMin *= 2;
     this.#isOpen = false;
-    this.coversAnyKeys = false;
     this.#writes = 0;
   }
 
@@ -59,21 +56,13 @@ export class WriteSession {
   }
 
   /**
-   * Whether the servers accept lease requests inside a multiplexed one. The same release added both features.
+   * The `Kvorum-Session` header of an attempt. With `.all`, the session also records a transaction whose keys
+   * are in several shards.
+   * @param startedMs - the start of the call, which all its attempts must share
    */
-  get sharesLeases(): boolean {
-    return this.coversAnyKeys;
-  }
-
-  /** The part of a write's header that all its attempts must share, from `START` on. */
-  ending(startedMs: number): string {
-    return `${Math.floor(startedMs)}${this.coversAnyKeys ? ".all" : ""}`;
-  }
-
-  /** The `Kvorum-Session` header of an attempt. */
-  header(sequence: number, ending: string): string {
+  header(sequence: number, startedMs: number): string {
     this.#id ??= this.#newId();
-    return `${this.#id}.${sequence}.${this.#lowest}.${ending}`;
+    return `${this.#id}.${sequence}.${this.#lowest}.${Math.floor(startedMs)}.all`;
   }
 
   /** Declares that the write will not be sent again. */

@@ -5,7 +5,7 @@ import { callJson, jsonPost, type Space } from "../requests/space.ts";
 import { toJson } from "../values/bytes.ts";
 import type { Item } from "../values/entry.ts";
 import { idOf, type Located } from "./commit-slots.ts";
-import type { KeyQueues } from "./key-queues.ts";
+import type { Contention } from "./contention.ts";
 
 /** The server's limits. */
 export const reservedKeysMax = 32;
@@ -14,8 +14,6 @@ const ttlMsMax = 2_000;
  * The timeout of one request. The server responds much earlier, even if it has not granted the reservation.
  */
 const requestMsMax = 3_000;
-/** How long a client reserves nothing after a server has rejected that, as an older one does. */
-const rejectedMs = 30_000;
 
 interface Reply {
   readonly state: string;
@@ -30,17 +28,17 @@ interface Reply {
 export class Reservation {
   readonly #space: Space;
   readonly #deadline: Deadline;
-  readonly #queues: KeyQueues;
+  readonly #contention: Contention;
   readonly #startMs: number;
   /** The reservation's id, while the server may have the reservation. */
   #id: string | undefined;
   /** If the call needs another grant, a writer that does not queue has overtaken it. */
   #wasGranted = false;
 
-  constructor(space: Space, deadline: Deadline, queues: KeyQueues) {
+  constructor(space: Space, deadline: Deadline, contention: Contention) {
     this.#space = space;
     this.#deadline = deadline;
-    this.#queues = queues;
+    this.#contention = contention;
     this.#startMs = space.caller.seams.nowMs();
   }
 
@@ -57,7 +55,6 @@ export class Reservation {
     read: boolean,
   ): Promise<Reply["results"]> {
     const { hex, nowMs } = this.#space.caller.seams;
-    const queues = this.#queues;
     const id = hex(12);
     const fields = {
       id,
@@ -69,7 +66,7 @@ export class Reservation {
     };
     let waited = false;
     try {
-      while (this.#deadline.leftMs > spareMs && nowMs() >= queues.reservesFromMs) {
+      while (this.#deadline.leftMs > spareMs) {
         const timeout = Math.ceil(Math.min(requestMsMax, this.#deadline.leftMs - spareMs));
         const body = { ...fields, age_ms: Math.floor(nowMs() - this.#startMs) };
         this.#id = id;
@@ -84,13 +81,10 @@ export class Reservation {
       }
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      if (error.code !== "forbidden" && error.code !== "timeout")
-        queues.reservesFromMs = nowMs() + rejectedMs;
-      // The commit must not name it, because an older server would reject that.
-      if (error.retryable) this.release();
-      this.#id = undefined;
+      // After a transient failure the server may have the reservation, so the commit or `release` names it.
+      if (!error.retryable) this.#id = undefined;
     } finally {
-      queues.noteReservation(keys.map(idOf), waited);
+      this.#contention.noteReservation(keys.map(idOf), waited);
     }
     return undefined;
   }

@@ -230,8 +230,4 @@ describe("a consistent live map (R79)", () => {
       ),
     ).toEqual(["a/1=v1,a/2=v2", "a/1: a/2=v9", "a/2: a/2=v9"]);
   });
-
-  it("fails on a server that ignores the order", async () => {
-    await expect(statesOf({ pieces: [begun, ready] })).rejects.toThrow("the server ignores order");
-  });
 });

@@ -1,5 +1,5 @@
 import { onAbort } from "../base/abort.ts";
-import { badParameter, KvorumError, unavailableShardOf } from "../base/errors.ts";
+import { KvorumError, unavailableShardOf } from "../base/errors.ts";
 import { handlesOf } from "../base/handles.ts";
 import type { Seams } from "../base/seams.ts";
 import type {
@@ -191,8 +191,6 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
         hasConnected = true;
         for await (const line of linesOf(stream, caller.seams, signal)) {
           if (line.type === "problem") throw errorOfProblem(line);
-          if (order && line.type === "progress" && !line.time)
-            throw badParameter("watch: the server ignores order; upgrade it");
           this.token = line.token;
           if (line.type === "progress") this.#report(line.behind ?? []);
           this.onStatus?.(this.#behind ? "reconnecting" : "connected");

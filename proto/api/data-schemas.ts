@@ -96,12 +96,12 @@ export const dataSchemas = {
   Routes: {
     description: "The shards of a keyspace, as far as this node knows them",
     type: "object",
-    required: ["partition", "shards"],
+    required: ["partition", "max_group_ops", "shards"],
     properties: {
       partition: { type: "string", enum: ["hash", "range"] },
       slots: { description: "For a hash keyspace: the number of slots", type: "integer" },
       max_group_ops: {
-        description: "The largest size in the `groups` of a batch; absent if the node lacks that parameter",
+        description: "The largest size in the `groups` of a batch",
         type: "integer",
       },
       shards: {
@@ -109,7 +109,7 @@ export const dataSchemas = {
         type: "array",
         items: {
           type: "object",
-          required: ["start", "leader"],
+          required: ["start", "leader", "voters"],
           properties: {
             start: {
               description:
@@ -130,9 +130,10 @@ export const dataSchemas = {
       {
         partition: "hash",
         slots: 256,
+        max_group_ops: 250,
         shards: [
-          { start: "", leader: "n1" },
-          { start: "AIA=", leader: "n2" },
+          { start: "", leader: "n1", voters: ["n1", "n2", "n3"] },
+          { start: "AIA=", leader: "n2", voters: ["n1", "n2", "n3"] },
         ],
       },
     ],

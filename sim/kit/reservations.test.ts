@@ -126,7 +126,7 @@ it("a key that was once contended does not fail a call that has time for only on
   expect(await numberAt("cooled")).toBe(3);
 });
 
-it("a client reserves only against others, and asks a server without reservations once", async () => {
+it("a client reserves only against others, and commits although a proxy rejects reservations", async () => {
   const named: string[] = [];
   const kv = new Kvorum({
     urls: cluster.nodes.map(({ url }) => url),
@@ -144,7 +144,7 @@ it("a client reserves only against others, and asks a server without reservation
     await add(tx, "old");
     if (++runs < 3) await cluster.client().increment("old");
   });
-  expect([await numberAt("old"), named.length]).toEqual([8, 1]);
+  expect([await numberAt("old"), named.length]).toEqual([8, 2]);
 });
 
 it("checkouts commit although the node with the queue is killed, and the history is serializable", async () => {

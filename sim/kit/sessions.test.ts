@@ -97,7 +97,7 @@ it("a busy client's writes are applied once although responses are lost", async 
   expect(sums.map((entry) => Number(entry?.value))).toEqual([31, 31, 19, 19]);
 });
 
-it("a busy client covers any keys once that is offered, and its leases then share requests", async () => {
+it("a busy client covers any keys, and its leases share requests", async () => {
   const sent: string[] = [];
   const kv = new Kvorum({
     urls: cluster.nodes.slice(0, 1).map(({ url }) => url),
@@ -110,7 +110,7 @@ it("a busy client covers any keys once that is offered, and its leases then shar
   sent.length = 0;
   await kv.put("warm", 2);
   await kv.put("warm", 3);
-  expect(sent.map((one) => one.endsWith(".all"))).toEqual([false, true]);
+  expect(sent.map((one) => one.endsWith(".all"))).toEqual([true, true]);
   sent.length = 0;
   const leases = await Promise.all([1, 2, 3].map(() => kv.lease({ ttl: "1m" })));
   await Promise.all(leases.map((lease, at) => kv.put(`leased/${at}`, at, { lease })));

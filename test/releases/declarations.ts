@@ -26,7 +26,12 @@ const forms = ["$", "$<string>", "$<any>", "$<any, any>", "typeof $"];
 const argumentUnions = ["kvorum/raft Input"];
 
 /** The types that only the package implements, and that may therefore gain required members. */
-const resultInterfaces = ["kvorum ClientAdmin", "kvorum/keyv KeyvKvorum"];
+const resultInterfaces = [
+  "kvorum Admin",
+  "kvorum ScrubAdmin",
+  "kvorum ClientAdmin",
+  "kvorum/keyv KeyvKvorum",
+];
 
 /** The declarations that the exports of a built checkout reach. */
 export function declarationsOf(checkout: string): Declarations {

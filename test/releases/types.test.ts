@@ -9,14 +9,10 @@ import {
 } from "./declarations.ts";
 import { releases } from "./list.ts";
 
-/**
- * `kv.admin` may gain members, which would count against every type that mentions `Kvorum`. It is therefore
- * compared as an `Admin`. `client/admin/admin.test.ts` checks that it is one.
- */
+/** `kv.admin` may gain members, which would count against every type that mentions `Kvorum`. */
 function withPlainAdmin(build: Declarations): Declarations {
   const path = "dist/client/kvorum.d.ts";
-  const plain = 'get admin(): import("./mod.js").Admin;';
-  return { ...build, [path]: build[path]?.replace("get admin(): ClientAdmin;", plain) ?? "" };
+  return { ...build, [path]: build[path]?.replace(/get admin\(\): \w+;/, "get admin(): object;") ?? "" };
 }
 
 /** The result of `kv.at` may gain members too, and is compared as `Keys`. */

@@ -2,8 +2,8 @@
  * The keys of a queue, which are a stored format (docs/internals/queue-format.md). A job is one key, whose
  * value is the payload. The key holds all else, so each change of state renames it.
  *
- * Older workers parse and rename the same keys. They copy a name's nonce and id unread, so what must outlast
- * their moves is stored inside the nonce's field.
+ * The previous release's workers parse and rename the same keys. They copy a name's nonce and id unread, so
+ * what must outlast their moves is stored inside the nonce's field.
  * @module
  */
 import { toHex } from "../../base/hex.ts";
@@ -59,7 +59,7 @@ export function formatNonce(random: string, { partition, time, priority }: Origi
   return random + origin + (priority === 0 ? "" : `p${priority}`);
 }
 
-/** @returns undefined for the nonce of an older producer, which is only random */
+/** @returns undefined for the nonce of a job that 0.6.0 has stored, which is only random */
 export function originOf(nonce: string): Origin | undefined {
   const [, partition, time] = /^[\da-f]{16}([\da-f]{2})([\da-f]{14})(p-?\d{1,7})?$/.exec(nonce) ?? [];
   if (partition === undefined || time === undefined) return undefined;

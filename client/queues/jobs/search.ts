@@ -51,9 +51,9 @@ function keysIn({ caller, path }: Space, prefix: string, range: Range, call: Cal
 }
 
 /**
- * Finds the key of a job by its id. No index exists, because each move would have to maintain it, and older
- * workers would not. A job that is still at its origin is found directly, and any other by a scan of keys. A
- * key may be gone by the time that its caller reads it, and the search then continues.
+ * Finds the key of a job by its id. No index exists, because each move would have to maintain it. A job
+ * that is still at its origin is found directly, and any other by a scan of keys. A key may be gone by the
+ * time that its caller reads it, and the search then continues.
  */
 export class JobSearch {
   readonly #queue: Located;

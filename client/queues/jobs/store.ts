@@ -145,11 +145,9 @@ export class QueueStore<T> {
    * @param random - 16 hex digits
    */
   newName(random: string, partition: number, options: AddOptions, trace = ""): JobName {
-    const { delay, attempts = attemptsDefault, priority = 0 } = options;
+    const { delay, attempts = attemptsDefault, priority = 0, id = "" } = options;
     const time = this.clock.time(delay ? msOf(delay) : 0);
     const nonce = formatNonce(random, { partition, time, priority });
-    // An older worker would take the trace for a part of a generated id.
-    const id = options.id ?? (trace && nonce);
     return { time, nonce, trace, used: 0, isSuspect: false, attempts, id };
   }
 

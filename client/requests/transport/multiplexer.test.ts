@@ -74,26 +74,20 @@ describe("concurrent calls", () => {
   });
 
   it.each([
-    { isOffered: true, limit: 100, requests: 2 },
-    { isOffered: true, limit: 101, requests: 3 },
-    { isOffered: false, limit: 100, requests: 3 },
-  ])(
-    "include short scans, once the node has offered that (R90): %o",
-    async ({ isOffered, limit, requests }) => {
-      const f = new ClientFixture();
-      const body = '{"items":[],"cursor":null}';
-      const pages = stream([encodeFrames([0, 1].map((i) => ({ head: `${i} 200\r\n`, body })))]);
-      const page = { headers: isOffered ? { "kvorum-multiplex": "true" } : {}, body };
-      f.answer = ({ what }) => (isShared(what) ? pages : page);
-      await f.settle(f.kv.scan({ start: "a" }, { limit: 1 }).toArray());
-      await f.settle(Promise.all(["a", "b"].map((start) => f.kv.scan({ start }, { limit }).toArray())));
-      expect(f.received).toHaveLength(requests);
-    },
-  );
+    { limit: 100, requests: 1 },
+    { limit: 101, requests: 2 },
+  ])("include short scans (R90): %o", async ({ limit, requests }) => {
+    const f = new ClientFixture();
+    const body = '{"items":[],"cursor":null}';
+    const pages = stream([encodeFrames([0, 1].map((i) => ({ head: `${i} 200\r\n`, body })))]);
+    f.answer = ({ what }) => (isShared(what) ? pages : { body });
+    await f.settle(Promise.all(["a", "b"].map((start) => f.kv.scan({ start }, { limit }).toArray())));
+    expect(f.received).toHaveLength(requests);
+  });
 
   it("exclude a scan with a delimiter, whose short page may take many reads", async () => {
     const f = new ClientFixture();
-    f.answer = () => ({ headers: { "kvorum-multiplex": "true" }, body: '{"items":[],"cursor":null}' });
+    f.answer = () => ({ body: '{"items":[],"cursor":null}' });
     await f.settle(f.kv.scan({}, { limit: 1 }).toArray());
     const levelOf = (prefix: string) => f.kv.scan({ prefix }, { delimiter: "/", limit: 1 }).toArray();
     await f.settle(Promise.all(["a", "b"].map(levelOf)));
@@ -108,7 +102,7 @@ describe("concurrent calls", () => {
     const body = '{"items":[],"cursor":null}';
     const frames = Array.from({ length: responding }, (_, i) => ({ head: `${i} 200\r\n`, body }));
     const pages = { ...(stream([encodeFrames(frames)], true) as object), afterMs: 3 };
-    f.answer = ({ what }) => (isShared(what) ? pages : { headers: { "kvorum-multiplex": "true" }, body });
+    f.answer = ({ what }) => (isShared(what) ? pages : { body });
     const scan = (): Promise<unknown> => f.kv.scan({ start: "a" }, { limit: 1 }).toArray();
     await f.settle(scan());
     const later = new Promise<void>((go) => f.after(1, go)).then(scan);

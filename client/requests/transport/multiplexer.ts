@@ -105,8 +105,6 @@ interface Flight {
  * 24). Responses arrive in the order in which they complete, so a stalled attempt delays no other.
  */
 export class Multiplexer {
-  /** The last page from this address has offered it. An older server would reject the whole request. */
-  acceptsScans = false;
   readonly #url: string;
   readonly #options: MultiplexerOptions;
   /** The attempts that have not been sent, by `Authorization` header. */
@@ -272,8 +270,7 @@ export class Multiplexer {
       for (const { settle } of attempts) settle(reply);
       return;
     }
-    // An older server or a proxy does not serve the route. Every request is safe to repeat, so none fails for
-    // this.
+    // A proxy does not serve the route. Every request is safe to repeat, so none fails for this.
     this.#plainUntilMs = this.#options.seams.nowMs() + plainMs;
     for (const pending of attempts) {
       pending.request.isInDoubt = status < 300;

@@ -1,5 +1,6 @@
 import { backoffMs } from "../../base/backoff.ts";
 import { KvorumError } from "../../base/errors.ts";
+import { QueueEntry } from "../../base/key-queue.ts";
 import type { Span } from "../../base/tracer.ts";
 import { atMost, pause } from "../../base/within.ts";
 import { renewals } from "../../locks/renewal.ts";
@@ -7,7 +8,7 @@ import { Deadline, type Settled } from "../../requests/deadline.ts";
 import { bodiesOf, type Condition } from "../../requests/operations.ts";
 import type { Codec } from "../../values/codec.ts";
 import { CommitSlots, idOf } from "../commit-slots.ts";
-import { type KeyQueues, type Place, queuesOf } from "../key-queues.ts";
+import { type Contention, contentionOf } from "../contention.ts";
 import { OutsideWrites } from "../outside-writes.ts";
 import { Reservation, reservedKeysMax } from "../reservation.ts";
 import { sendTransaction } from "../txn.ts";
@@ -80,11 +81,12 @@ class TxCall<R> {
   readonly #deadline: Deadline;
   readonly #reads: TxReads;
   readonly #slots: CommitSlots;
-  readonly #queues: KeyQueues;
+  readonly #contention: Contention;
   readonly #reservation: Reservation;
   /** The call was made by the callback of another, so it may only read (R67). */
   readonly #mustNotWrite: boolean;
-  #place: Place | undefined;
+  /** The call's place in the queues of these keys. */
+  #place: { readonly keys: ReadonlySet<string>; readonly entry: QueueEntry } | undefined;
   /** The duration of the previous run, including its commit. */
   #runMs = 0;
 
@@ -100,9 +102,9 @@ class TxCall<R> {
     this.#deadline = new Deadline(caller, call);
     this.#reads = new TxReads(client, this.#deadline);
     this.#slots = new CommitSlots(client.space, this.#deadline, "transaction", idempotencyKey);
-    this.#queues = queuesOf(caller);
+    this.#contention = contentionOf(caller);
     this.#mustNotWrite = OutsideWrites.areForbidden(caller);
-    this.#reservation = new Reservation(client.space, this.#deadline, this.#queues);
+    this.#reservation = new Reservation(client.space, this.#deadline, this.#contention);
   }
 
   async finish(span: Span): Promise<R> {
@@ -128,11 +130,11 @@ class TxCall<R> {
       if (verdict.kind === "valid") return run;
       if (verdict.kind === "guard-lost") return { ...run, result: { error: verdict.error } };
 
-      if (verdict.kind !== "yielded") this.#queues.hasRivalsUntilMs = seams.nowMs() + rivalsMs;
+      if (verdict.kind !== "yielded") this.#contention.hasRivalsUntilMs = seams.nowMs() + rivalsMs;
       this.#runMs = Math.max(1, seams.nowMs() - startMs);
       // A commit that the timeout cuts short would turn a certain `not_applied` into `unknown`.
       if (this.#deadline.leftMs < Math.min(2 * this.#runMs, lastRunMsMax))
-        throw verdict.kind === "too-large" ? verdict.error : contention(runs);
+        throw verdict.kind === "too-large" ? verdict.error : contentionError(runs);
 
       if (footprint.written.length > 0) await this.#reads.release();
       else if (await this.#fixReads(run.buffer, verdict)) continue;
@@ -148,7 +150,7 @@ class TxCall<R> {
   async #settle(buffer: TxBuffer, footprint: Footprint, callbackMs: number): Promise<Verdict> {
     if (footprint.mayQueue && this.#place === undefined) {
       if (this.#isContended(footprint.updated, callbackMs)) return { kind: "yielded" };
-      this.#place = this.#queues.join(footprint.updated);
+      this.#join(footprint.updated);
     }
     const hasWrites = footprint.written.length > 0;
     const verdict = await (hasWrites ? this.#commit(buffer) : this.#validate(buffer));
@@ -160,11 +162,11 @@ class TxCall<R> {
 
   /** Of two commits that update one key, one must fail, and it would hold locks on the server meanwhile. */
   #isContended(updated: readonly string[], callbackMs: number): boolean {
-    if (this.#queues.hasAny(updated)) return true;
+    if (updated.some((key) => this.#contention.queues.has(key))) return true;
     // Only a reservation can show that a key is no longer hot. A call that has no time to wait for one
     // commits at once, or it would fail on that key every time.
     const hasTimeToWait = this.#deadline.leftMs > runsToYield * callbackMs;
-    return hasTimeToWait && this.#queues.isHot(updated);
+    return hasTimeToWait && this.#contention.isHot(updated);
   }
 
   /**
@@ -189,8 +191,8 @@ class TxCall<R> {
     // The local queue is enough while only this client updates the keys.
     const hasRival =
       verdict.kind !== "yielded" ||
-      this.#client.space.caller.seams.nowMs() < this.#queues.hasRivalsUntilMs ||
-      this.#queues.isHot(rerun.keys);
+      this.#client.space.caller.seams.nowMs() < this.#contention.hasRivalsUntilMs ||
+      this.#contention.isHot(rerun.keys);
     if (rerun.mayReserve && hasRival) await this.#reserve(run, new Set(rerun.keys));
   }
 
@@ -280,10 +282,9 @@ class TxCall<R> {
     const held = this.#place?.keys;
     if (held && keys.every((key) => held.has(key))) return;
     this.#leave();
-    this.#place = this.#queues.join(keys);
-    const { ready } = this.#place;
+    const entry = this.#join(keys);
     const waitMs = this.#deadline.leftMs - this.#spareMs;
-    await atMost(this.#client.space.caller.seams, waitMs, this.#signal, () => ready);
+    await atMost(this.#client.space.caller.seams, waitMs, this.#signal, () => entry.ready());
   }
 
   async #reserve({ buffer, outside }: Run<R>, ids: ReadonlySet<string>): Promise<void> {
@@ -313,8 +314,14 @@ class TxCall<R> {
     return pause(caller.seams, caller.jittered(pauseMs), this.#signal);
   }
 
+  #join(ids: readonly string[]): QueueEntry {
+    const keys = new Set(ids);
+    this.#place = { keys, entry: new QueueEntry(this.#contention.queues, keys) };
+    return this.#place.entry;
+  }
+
   #leave(): void {
-    this.#place?.leave();
+    this.#place?.entry.leave();
     this.#place = undefined;
     this.#reservation.release();
   }
@@ -333,7 +340,7 @@ function footprintOf({ buffer, outside, result }: Run<unknown>): Footprint {
   };
 }
 
-function contention(runs: number): KvorumError {
+function contentionError(runs: number): KvorumError {
   const facts = { status: 409, retryable: true, outcome: "not_applied" } as const;
   return new KvorumError(
     "contention",

@@ -17,12 +17,12 @@ export function healthyCalls(own: string): Readonly<Record<string, Call>> {
   return {
     put: (kv, random) => kv.put(random.chance(0.5) ? f : z, "1"),
     "large put": (kv) => kv.put(`b/${own}`, largeValue),
-    get: (kv) => kv.get(f),
+    get: (kv, random) => kv.get(random.chance(0.5) ? f : `${z}/read`),
     scan: (kv) => kv.scan({ prefix: z }, { limit: 10 }).toArray(),
     "reverse scan": (kv) => kv.scan({ start: "f" }, { limit: 10, reverse: true }).toArray(),
     "hash scan": (kv) => kv.keyspace("other").scan({ prefix: own }).toArray(),
     count: (kv) => kv.count({ prefix: a }),
-    batch: (kv) => kv.getMany([a, f, z]),
+    batch: (kv) => kv.getMany([a, f, `${z}/read`]),
     "range delete": (kv) => kv.deleteRange({ prefix: `z/gone/${own}` }),
     transaction: (kv) => kv.txn({ then: [op.put(a, "1"), op.put(f, "1"), op.put(z, "1")] }),
     "transaction of keyspaces": (kv) =>
@@ -71,10 +71,10 @@ export const deadCalls: Readonly<Record<string, Call>> = {
   batch: (kv, random) =>
     kv.batch([op.put(`b/batch/${random.below(4)}`, quarterValue), op.put(dead(random), "1")]),
   "range delete": (kv, random) => kv.deleteRange({ prefix: `${dead(random)}/gone` }),
-  // These would lock the keys of the healthy clients.
+  // These would lock keys that the healthy calls read. A write of one would wait in the client (R122).
   transaction: (kv, random) =>
     kv.txn({
-      then: [op.put("a/home", "1"), op.put(dead(random), "1"), op.put(`z/c${random.below(2)}`, "1")],
+      then: [op.put("a/home", "1"), op.put(dead(random), "1"), op.put(`z/c${random.below(2)}/read`, "1")],
     }),
   snapshot: async (kv) => (await kv.snapshot()).close(),
   "live map": async (kv, random) => (await kv.live({ prefix: dead(random) })).close(),

@@ -44,8 +44,6 @@ class Outage {
   /** All load goes through one node, which is the survivor in most runs. */
   readonly #retrying: Kvorum;
   readonly #strict: Kvorum;
-  /** A healthy write would wait behind its own client's failing transaction on the same key (R122). */
-  readonly #deadLoad: Kvorum;
   readonly #watcher: Watcher;
   #startMs = Number.POSITIVE_INFINITY;
   /** After the shard's return its load is an ordinary overload, so a healthy call may need a retry again. */
@@ -59,7 +57,6 @@ class Outage {
     const entry = [pickOne(this.#random, [layout.survivor, ...layout.stable])];
     this.#retrying = clients.open("retrying", entry);
     this.#strict = clients.open("strict", entry, { retry: false, timeout: 5_000 });
-    this.#deadLoad = clients.open("dead load", entry, { retry: false, timeout: 5_000 });
     this.#watcher = new Watcher(run, clients.open("watcher", layout.stable));
   }
 
@@ -193,7 +190,7 @@ class Outage {
     run.count(`dead load: ${name}`);
     run.startClients(`dead ${name}`, 1, 1_200, async (random) => {
       for (let i = 0; i < 8; i++) {
-        this.#mayFail(call(this.#deadLoad, random));
+        this.#mayFail(call(this.#strict, random));
         await run.sleep(1);
       }
     });
