@@ -3,18 +3,8 @@
  * types, so that a command can load it without the rest of the module.
  * @module
  */
-import type { ApiType, SchemaName } from "./api/schemas.ts";
+import type { ApiType } from "./api/schemas.ts";
 import type { Partition } from "./keys/keys.ts";
-
-/** A response with every field optional: an older server omits fields, and a newer one adds some. */
-export type Received<Name extends SchemaName> = Partly<ApiType<Name>>;
-
-/** `T` with every field optional, at any depth. */
-export type Partly<T> = T extends readonly (infer Item)[]
-  ? readonly Partly<Item>[]
-  : T extends object
-    ? { readonly [Name in keyof T]?: Partly<T[Name]> | undefined }
-    : T;
 
 /** A JSON object whose fields are read by name. */
 export type Document = Readonly<Record<string, unknown>>;
@@ -33,8 +23,8 @@ export function documentsOf(value: unknown): readonly Document[] {
  */
 export type Failure = "failed" | "usage" | "notFound" | "condition" | "unavailable" | "unknown";
 
-/** A problem document (RFC 9457). Any field may be missing. */
-export type Problem = Received<"Problem">;
+/** A problem document (RFC 9457). Any field may be missing, because a proxy may have sent the response. */
+export type Problem = { readonly [Name in keyof ApiType<"Problem">]?: ApiType<"Problem">[Name] | undefined };
 
 /**
  * Classifies an error response.
@@ -75,7 +65,7 @@ export function describeProblem(problem: Problem): string {
 }
 
 /** Formats a blocker as `n4, shard 7: REASON`. */
-export function blockerText({ node, shard, reason }: Received<"Blocker">): string {
+export function blockerText({ node, shard, reason }: ApiType<"Blocker">): string {
   const where = [node, shard === undefined ? undefined : `shard ${shard}`].filter(
     (part) => part !== undefined,
   );

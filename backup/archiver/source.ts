@@ -1,5 +1,5 @@
 import { type ApiType, gates, hasFeature, progressEveryMs } from "#proto";
-import { basePath, durationOf, type Received } from "#proto/responses";
+import { basePath, durationOf } from "#proto/responses";
 import type { KeyspaceFacts } from "../archive/archive-index.ts";
 import type { Survey } from "../archive/index-changes.ts";
 import { type Cluster, getCluster, listKeyspaces, type Query, sendJson } from "../base/cluster.ts";
@@ -45,7 +45,7 @@ export function clusterSource(client: Cluster, intervalMs: number, omitsTokens =
   // Each stream starts at another node, so that a node that is cut off cannot hold every retry.
   const open = (path: string, query: Query): Promise<Lines> =>
     client.open(streams++).lines({ method: "GET", path, query }, true);
-  const list = (): Promise<readonly Received<"Keyspace">[]> => listKeyspaces(client.open());
+  const list = (): Promise<readonly ApiType<"Keyspace">[]> => listKeyspaces(client.open());
   const paceMs = paceMsOf(intervalMs);
   let isPaced = false;
   let known: Omit<Survey, "keyspaces"> | undefined;
@@ -73,7 +73,7 @@ export function clusterSource(client: Cluster, intervalMs: number, omitsTokens =
       const keyspaces = listed.map(factsOf);
       const configuration = await configurations.read(status, listed);
       // The clocks of the responding node and of a shard's leader may be off in opposite directions (R25).
-      const clockErrorMs = dateResolutionMs + 2 * Number(status.config?.["max_clock_skew_ms"] ?? 0);
+      const clockErrorMs = dateResolutionMs + 2 * Number(status.config["max_clock_skew_ms"] ?? 0);
       return { cluster, lastKeyspace, keyspaces, configuration, clockErrorMs };
     },
     nowMicros: () => client.nowMicros(),
@@ -95,7 +95,7 @@ export function clusterSource(client: Cluster, intervalMs: number, omitsTokens =
   };
 }
 
-function factsOf({ name, serial, partition, tier, history_ms }: Received<"Keyspace">): KeyspaceFacts {
+function factsOf({ name, serial, partition, tier, history_ms }: ApiType<"Keyspace">): KeyspaceFacts {
   if (name === undefined || serial === undefined || partition === undefined)
     throw new BackupError("failed", "the list of keyspaces lacks a field: is this a Kvorum node?");
   return {

@@ -2,15 +2,8 @@
  * The injected client of a cluster's HTTP API, and the kinds of request that several jobs send.
  * @module
  */
-import type { SchemaName } from "#proto";
-import {
-  type Api,
-  asDocument,
-  type Document,
-  type Query,
-  type Received,
-  type Request,
-} from "#proto/responses";
+import type { ApiType, SchemaName } from "#proto";
+import { type Api, asDocument, type Document, type Query, type Request } from "#proto/responses";
 import { BackupError } from "./errors.ts";
 
 /** The server's limit of the keyspaces of one snapshot. */
@@ -52,8 +45,8 @@ export function openSpread(cluster: Cluster, addresses: number): Api {
 export async function fetchOne<Name extends SchemaName>(
   cluster: Cluster,
   path: string,
-): Promise<Received<Name>> {
-  return asDocument(await cluster.open().json({ method: "GET", path })) as Received<Name>;
+): Promise<ApiType<Name>> {
+  return asDocument(await cluster.open().json({ method: "GET", path })) as ApiType<Name>;
 }
 
 /** The items of each page of a list or a scan. */
@@ -72,25 +65,25 @@ export async function* pagesOf<Item>(api: Api, path: string, query: Query): Asyn
 export async function fetchAll<Name extends SchemaName>(
   api: Api,
   path: string,
-): Promise<readonly Received<Name>[]> {
-  const items: Received<Name>[] = [];
-  for await (const page of pagesOf<Received<Name>>(api, path, {})) items.push(...page);
+): Promise<readonly ApiType<Name>[]> {
+  const items: ApiType<Name>[] = [];
+  for await (const page of pagesOf<ApiType<Name>>(api, path, {})) items.push(...page);
   return items;
 }
 
-export function listKeyspaces(api: Api): Promise<readonly Received<"Keyspace">[]> {
+export function listKeyspaces(api: Api): Promise<readonly ApiType<"Keyspace">[]> {
   return fetchAll<"Keyspace">(api, "/v1/admin/keyspaces");
 }
 
 export async function keyspaceNamesOf(cluster: Cluster): Promise<readonly string[]> {
-  return (await listKeyspaces(cluster.open())).map(({ name = "" }) => name);
+  return (await listKeyspaces(cluster.open())).map(({ name }) => name);
 }
 
-export function getCluster(cluster: Cluster): Promise<Received<"Cluster">> {
+export function getCluster(cluster: Cluster): Promise<ApiType<"Cluster">> {
   return fetchOne<"Cluster">(cluster, "/v1/admin/cluster");
 }
 
-export function getSettings(cluster: Cluster): Promise<Received<"Settings">> {
+export function getSettings(cluster: Cluster): Promise<ApiType<"Settings">> {
   return fetchOne<"Settings">(cluster, "/v1/admin/config");
 }
 

@@ -1,13 +1,15 @@
-import { hasFeature } from "#proto";
-import type { Received } from "#proto/responses";
+import { type ApiType, hasFeature } from "#proto";
 import { type Cluster, fetchOne } from "../base/cluster.ts";
 import { hasCode } from "../base/errors.ts";
 import type { Configuration, KeyspaceOptions } from "../format/configuration.ts";
 
 export const hashesPath = "/v1/admin/hashes";
 
-export function optionsOf(keyspace: Received<"Keyspace">): KeyspaceOptions {
-  const { name = "", tier = "warm", history_ms = 0, max_bytes = 0 } = keyspace;
+/** Empty for a backup of one keyspace, which has no settings and no tokens. */
+type Status = Partial<Pick<ApiType<"Cluster">, "cluster_id" | "version" | "tokens_version" | "config">>;
+
+export function optionsOf(keyspace: ApiType<"Keyspace">): KeyspaceOptions {
+  const { name, tier = "warm", history_ms = 0, max_bytes = 0 } = keyspace;
   return { name, tier, history_ms, max_bytes };
 }
 
@@ -26,7 +28,7 @@ export class ConfigurationReader {
    * The result has no tokens if the caller may not read them; see `lacksTokens`.
    * @throws BackupError
    */
-  async read(status: Received<"Cluster">, listed: readonly Received<"Keyspace">[]): Promise<Configuration> {
+  async read(status: Status, listed: readonly ApiType<"Keyspace">[]): Promise<Configuration> {
     const version = `${status.cluster_id} ${status.version} ${status.tokens_version}`;
     if (this.#known?.version !== version || (this.#known.tokens === "forbidden" && (await this.#hasRole())))
       this.#known = { version, tokens: await this.#tokens(status) };
@@ -38,10 +40,7 @@ export class ConfigurationReader {
     };
   }
 
-  async #tokens({
-    version,
-    tokens_version,
-  }: Received<"Cluster">): Promise<Configuration["tokens"] | "forbidden"> {
+  async #tokens({ version, tokens_version }: Status): Promise<Configuration["tokens"] | "forbidden"> {
     // A cluster below version 6 reports no version of its tokens, and can have none.
     if ((tokens_version ?? 0) === 0) return [];
     if (this.#omitsTokens || !hasFeature(version, "rebuild")) return undefined;

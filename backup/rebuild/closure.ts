@@ -3,7 +3,6 @@
  * @module
  */
 import type { ApiType } from "#proto";
-import type { Received } from "#proto/responses";
 import { type Api, type Cluster, longRequestMsMax, type Request } from "../base/cluster.ts";
 import { sendRepeatable } from "../standby/promotion.ts";
 
@@ -16,7 +15,7 @@ export async function openCluster(cluster: Cluster, opening: ApiType<"Opening">)
 }
 
 /** @returns undefined if the cluster is open */
-export function describeClosure({ closed, rebuild_source: source }: Received<"Cluster">): string | undefined {
+export function describeClosure({ closed, rebuild_source: source }: ApiType<"Cluster">): string | undefined {
   if (closed !== true) return undefined;
   return source === undefined
     ? "clients get a retryable error until kvorum rebuild has finished, or kvorum open has run"

@@ -2,7 +2,7 @@
  * What a rebuild cannot restore, because its source or its cluster lacks it.
  * @module
  */
-import type { Received } from "#proto/responses";
+import type { ApiType } from "#proto";
 import type { Section } from "../restore/section.ts";
 
 /** The state that no backup or archive contains. */
@@ -10,7 +10,7 @@ export const neverRestored = "leases and the keys that end with them, key histor
 
 const emptyDefault = "the keys of keyspace default: the source lacks it, so clients find it empty";
 
-export function omissionsOf(section: Section, listed: readonly Received<"Keyspace">[]): readonly string[] {
+export function omissionsOf(section: Section, listed: readonly ApiType<"Keyspace">[]): readonly string[] {
   const times = `one point in time: the parts of the backup are as of ${section.asOf}, so a transaction may be incomplete`;
   return [
     ...configurationOmissions(section),
@@ -32,9 +32,10 @@ function configurationOmissions({ configuration }: Section): readonly string[] {
 }
 
 /** A keyspace that exists keeps its shape. That is always so for `default`, which the founders create. */
-function shapeOmissions({ keyspaces }: Section, listed: readonly Received<"Keyspace">[]): readonly string[] {
+function shapeOmissions({ keyspaces }: Section, listed: readonly ApiType<"Keyspace">[]): readonly string[] {
   return keyspaces.flatMap(({ name, shape }) => {
-    const found = listed.find((one) => one.name === name) ?? {};
+    const found = listed.find((one) => one.name === name);
+    if (found === undefined) return [];
     return (["partition", "slots", "replicas"] as const)
       .filter((field) => shape[field] !== undefined && found[field] !== undefined)
       .filter((field) => shape[field] !== found[field])

@@ -1,5 +1,5 @@
-import { gates, hasFeature } from "#proto";
-import { asDocument, basePath, type Received } from "#proto/responses";
+import { type ApiType, gates, hasFeature } from "#proto";
+import { asDocument, basePath } from "#proto/responses";
 import { invariant } from "#runtime";
 import {
   type Cluster,
@@ -90,7 +90,7 @@ export class Rebuild {
     invariant(false, "a source has a section");
   }
 
-  async #awaitCluster(): Promise<Received<"Cluster">> {
+  async #awaitCluster(): Promise<ApiType<"Cluster">> {
     const { cluster, clock, sleep, log } = this.#context;
     const endMs = clock.nowMs() + startMsMax;
     for (let tries = 0; ; tries++) {
@@ -114,7 +114,7 @@ export class Rebuild {
   }
 
   /** The checks that need no source, whose verification takes long. */
-  async #checkCluster(): Promise<Received<"Cluster">> {
+  async #checkCluster(): Promise<ApiType<"Cluster">> {
     const status = await this.#awaitCluster();
     const { cluster: name, version, standby, closed, rebuild_source: earlier } = status;
     if (!hasFeature(version, "rebuild")) {
@@ -131,7 +131,7 @@ export class Rebuild {
     return status;
   }
 
-  async #rebuild(status: Received<"Cluster">, section: Section): Promise<Rebuilt> {
+  async #rebuild(status: ApiType<"Cluster">, section: Section): Promise<Rebuilt> {
     const { cluster } = this.#context;
     const { cluster: name, closed, rebuild_source: earlier } = status;
     const source = sourceOf(section);

@@ -1,5 +1,6 @@
 import { type Backoff, backoffMs } from "#client/shared";
-import { asDocument, type Received } from "#proto/responses";
+import type { ApiType } from "#proto";
+import { asDocument } from "#proto/responses";
 import { fetchOne, listKeyspaces, sendOnce } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
@@ -103,7 +104,7 @@ export class KeyspaceRestorer {
     }
   }
 
-  #compare(name: string, { shape }: SourceKeyspace, found: Received<"Keyspace">): void {
+  #compare(name: string, { shape }: SourceKeyspace, found: ApiType<"Keyspace">): void {
     const fields = (["partition", "slots", "shards", "replicas", "tier"] as const).filter(
       (field) => shape[field] !== undefined && found[field] !== undefined && shape[field] !== found[field],
     );

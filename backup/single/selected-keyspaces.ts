@@ -1,4 +1,4 @@
-import type { Received } from "#proto/responses";
+import type { ApiType } from "#proto";
 import { getCluster, keyspaceNamesOf, listKeyspaces } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
@@ -10,18 +10,18 @@ export class SelectedKeyspaces {
   readonly omitted: string[] = [];
   /** All keyspaces of the cluster at the start. */
   readonly listed: readonly string[];
-  readonly documents: readonly Received<"Keyspace">[];
+  readonly documents: readonly ApiType<"Keyspace">[];
   /** The cluster's status at the start. */
-  readonly status: Received<"Cluster">;
+  readonly status: ApiType<"Cluster">;
   readonly #context: Environment;
   readonly #serials: ReadonlyMap<string, number | undefined>;
   readonly #only: string | undefined;
 
   private constructor(
     context: Environment,
-    all: readonly Received<"Keyspace">[],
+    all: readonly ApiType<"Keyspace">[],
     only: string | undefined,
-    status: Received<"Cluster">,
+    status: ApiType<"Cluster">,
   ) {
     this.#context = context;
     this.#serials = serialsOf(all);
@@ -84,8 +84,8 @@ export class SelectedKeyspaces {
 }
 
 /** The serial distinguishes a re-created keyspace from its predecessor. */
-function serialsOf(all: readonly Received<"Keyspace">[]): ReadonlyMap<string, number | undefined> {
-  return new Map(all.flatMap(({ name, serial }) => (name === undefined ? [] : [[name, serial]])));
+function serialsOf(all: readonly ApiType<"Keyspace">[]): ReadonlyMap<string, number | undefined> {
+  return new Map(all.map(({ name, serial }) => [name, serial]));
 }
 
 function asUndefined(error: unknown): undefined {

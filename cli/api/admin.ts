@@ -1,5 +1,4 @@
 import { type AdminRequest, adminMethodsOf } from "#client/admin";
-import type { Partly } from "#proto/responses";
 import type { Context } from "../command.ts";
 import { type Api, openApi, parseResponse } from "./api.ts";
 import { asDocument, type Document, fetchAll } from "./documents.ts";
@@ -9,14 +8,13 @@ type Methods = ReturnType<typeof adminMethodsOf>;
 
 /** The server checks a shard's id as the user has typed it, and an unset flag leaves its field undefined. */
 type Given<Arguments> = {
-  [At in keyof Arguments]: Arguments[At] extends number ? string : Partly<Arguments[At]>;
+  [At in keyof Arguments]: Arguments[At] extends number ? string : Unset<Arguments[At]>;
 };
+type Unset<Fields> = { readonly [Name in keyof Fields]: Fields[Name] | undefined };
 
-/** The client's admin methods. Any field of a result may be missing, because the server may be older. */
+/** The client's admin methods. */
 export type Admin = {
-  readonly [Name in keyof Methods]: (
-    ...given: Given<Parameters<Methods[Name]>>
-  ) => Promise<Partly<Awaited<ReturnType<Methods[Name]>>>>;
+  readonly [Name in keyof Methods]: (...given: Given<Parameters<Methods[Name]>>) => ReturnType<Methods[Name]>;
 };
 
 /** Each call has a `--timeout` of its own, and throws a CommandError with the exit code of its failure. */

@@ -1,4 +1,4 @@
-import type { SchemaName } from "#proto";
+import type { ApiType, SchemaName } from "#proto";
 import { asDocument } from "#proto/responses";
 import { json } from "../args/flags.ts";
 import type { Context } from "../command.ts";
@@ -6,7 +6,6 @@ import { CommandError, exitCodes } from "../exit-codes.ts";
 import { type Column, facts, table } from "../output/table.ts";
 import { type Api, openApi } from "./api.ts";
 import type { Query } from "./request.ts";
-import type { Received } from "./response-types.ts";
 
 export { asDocument, type Document, documentsOf } from "#proto/responses";
 
@@ -15,8 +14,8 @@ export async function fetchOne<Name extends SchemaName>(
   context: Context,
   path: string,
   query: Readonly<Record<string, string>> = {},
-): Promise<Received<Name>> {
-  return asDocument(await openApi(context).json({ method: "GET", path, query })) as Received<Name>;
+): Promise<ApiType<Name>> {
+  return asDocument(await openApi(context).json({ method: "GET", path, query })) as ApiType<Name>;
 }
 
 /** The items of each page of a list or a scan. */
@@ -37,9 +36,9 @@ export async function fetchAll<Name extends SchemaName>(
   api: Api,
   path: string,
   query: Query = {},
-): Promise<readonly Received<Name>[]> {
-  const items: Received<Name>[] = [];
-  for await (const page of pagesOf<Received<Name>>(api, path, query)) items.push(...page);
+): Promise<readonly ApiType<Name>[]> {
+  const items: ApiType<Name>[] = [];
+  for await (const page of pagesOf<ApiType<Name>>(api, path, query)) items.push(...page);
   return items;
 }
 

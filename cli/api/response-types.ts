@@ -1,1 +1,1 @@
-export type { Received } from "#proto/responses";
+export type { ApiType as Received } from "#proto";

@@ -1,7 +1,7 @@
-import type { Received } from "../api/response-types.ts";
+import type { ApiType } from "#proto";
 import { bytesText, show } from "./table.ts";
 
-type Node = Received<"Node">;
+type Node = ApiType<"Node">;
 
 /** The lines of `kvorum nodes show` that divide its bytes. A release up to 0.9.0 reports only their sum. */
 export function dataFacts(node: Node): [string, unknown][] {
@@ -26,7 +26,7 @@ export function diskFacts(disk: Node["disk"], compaction: Node["compaction"]): [
   ];
 }
 
-export function compactionText(compaction: Received<"Compaction">): string {
+export function compactionText(compaction: ApiType<"Compaction">): string {
   const { state, done_bytes: done, total_bytes: total, started_at: startedAt, error } = compaction;
   if (state === "running") return `${bytesText(done)} of ${bytesText(total)} compacted`;
   return `${state === "failed" ? `failed: ${show(error)}` : show(state)} (started at ${show(startedAt)})`;

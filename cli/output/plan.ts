@@ -1,12 +1,12 @@
-import type { Received } from "../api/response-types.ts";
+import type { ApiType } from "#proto";
 import { blockerText } from "../exit-codes.ts";
 import { bytesText, type Column, coresText, show, table } from "./table.ts";
 
-function shardText({ shard, split_from: parent }: Received<"Step">): string {
+function shardText({ shard, split_from: parent }: ApiType<"Step">): string {
   return parent === undefined ? show(shard) : `${shard} (new, from ${parent})`;
 }
 
-const stepColumns: readonly Column<Received<"Step">>[] = [
+const stepColumns: readonly Column<ApiType<"Step">>[] = [
   { title: "SHARD", cell: shardText, right: true },
   { title: "ACTION", cell: (step) => step.action },
   { title: "FROM", cell: (step) => step.from },
@@ -20,15 +20,15 @@ const stepColumns: readonly Column<Received<"Step">>[] = [
  * Formats a plan: its steps with their reasons, its blockers, and its effect on the imbalance and the load.
  * @param isOffered - adds how to apply the plan
  */
-export function planText(plan: Received<"Plan">, isOffered: boolean): string {
-  const { steps = [], splits = [], blockers = [] } = plan;
+export function planText(plan: ApiType<"Plan">, isOffered: boolean): string {
+  const { steps, splits = [], blockers } = plan;
   const hasWork = steps.length + splits.length > 0;
   const lines = splits.map(
     ({ shard, bytes, ways }) => `split shard ${shard} (${bytesText(bytes)}) into ${ways}\n`,
   );
   if (steps.length > 0) {
     if (splits.length > 0) lines.push("then ");
-    const bytes = steps.reduce((sum, step) => sum + Number(step.bytes ?? 0), 0);
+    const bytes = steps.reduce((sum, step) => sum + Number(step.bytes), 0);
     const eta = durationText(plan.eta_ms) + assumptionText(plan);
     lines.push(
       `${steps.length} ${steps.length === 1 ? "step" : "steps"}, ${bytesText(bytes)}, about ${eta}\n`,
@@ -37,7 +37,7 @@ export function planText(plan: Received<"Plan">, isOffered: boolean): string {
   }
   if (!hasWork) lines.push(`${emptyPlanText(show(plan.reason), blockers.length > 0)}\n`);
   if (blockers.length > 0) lines.push("blocked by:\n", ...blockers.map((each) => `  ${blockerText(each)}\n`));
-  for (const { nodes = [], reason } of plan.empty_nodes ?? [])
+  for (const { nodes, reason } of plan.empty_nodes ?? [])
     lines.push(`no data for ${nodes.join(", ")}: ${show(reason)}\n`);
   if (hasWork) lines.push(imbalanceText(plan));
   lines.push(loadText(plan));
@@ -52,13 +52,13 @@ export function planText(plan: Received<"Plan">, isOffered: boolean): string {
 }
 
 /** The plan's effect on what it balances, if it has any. */
-function imbalanceText({ imbalance: { of, before, after } = {} }: Received<"Plan">): string {
+function imbalanceText({ imbalance: { of, before, after } }: ApiType<"Plan">): string {
   const [from, to] = [percent(before), percent(after)];
   return from === to ? "" : `imbalance${of === undefined ? "" : ` of ${of}`} ${from} → ${to}\n`;
 }
 
 /** The nodes whose load the plan changes. Only a dry run has that forecast. */
-function loadText({ distribution = [] }: Received<"Plan">): string {
+function loadText({ distribution = [] }: ApiType<"Plan">): string {
   const changes = distribution.flatMap(({ node, cores }) => {
     const [before, after] = [coresText(cores?.before), coresText(cores?.after)];
     return before === after ? [] : `${node} ${before} → ${after}`;
@@ -66,12 +66,12 @@ function loadText({ distribution = [] }: Received<"Plan">): string {
   return changes.length === 0 ? "" : `CPU, of one core: ${changes.join(", ")}\n`;
 }
 
-export function warningsText({ warnings = [] }: Received<"Preview">): string {
+export function warningsText({ warnings = [] }: Partial<ApiType<"Preview">>): string {
   return warnings.map((warning) => `warning: ${show(warning)}\n`).join("");
 }
 
 /** The suffix of an estimate that no measurement supports. */
-export function assumptionText({ eta_assumed: isAssumed }: Received<"Plan" | "Operation">): string {
+export function assumptionText({ eta_assumed: isAssumed }: ApiType<"Plan" | "Operation">): string {
   return isAssumed === true ? " (assumed, not yet measured)" : "";
 }
 

@@ -1,6 +1,6 @@
+import type { ApiType } from "#proto";
 import { openAdmin } from "../api/admin.ts";
 import { print } from "../api/documents.ts";
-import type { Received } from "../api/response-types.ts";
 import { json } from "../args/flags.ts";
 import type { Context, Io } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
@@ -27,7 +27,7 @@ export async function follow(context: Context, id: string, done: string): Promis
     if (found instanceof CommandError) {
       failures += 1;
       if (failures > failuresMax) throw found;
-      display.show(progressOf({ state: "running", blocked_by: found.message }));
+      display.show({ share: 0, text: waitingText(found.message), stage: found.message });
     } else {
       failures = 0;
       if (found.state !== "running") {
@@ -40,7 +40,7 @@ export async function follow(context: Context, id: string, done: string): Promis
   }
 }
 
-async function poll(context: Context, id: string): Promise<Received<"Operation"> | CommandError> {
+async function poll(context: Context, id: string): Promise<ApiType<"Operation"> | CommandError> {
   try {
     return await openAdmin(context).getOperation(id);
   } catch (error) {
@@ -49,7 +49,7 @@ async function poll(context: Context, id: string): Promise<Received<"Operation">
   }
 }
 
-function ended(context: Context, operation: Received<"Operation">, done: string): number {
+function ended(context: Context, operation: ApiType<"Operation">, done: string): number {
   const { id, state, detail, reason } = operation;
   const note = typeof detail === "string" ? ` (${show(detail)})` : "";
   if (state === "done") return print(context, operation, () => `${done}${note}\n`);
@@ -81,8 +81,8 @@ export function progressDisplay(io: Io): ProgressDisplay {
   return io.errIsTerminal ? bar(io) : lines(io);
 }
 
-function progressOf(operation: Received<"Operation">): Progress {
-  const share = Number(operation.progress ?? 0);
+function progressOf(operation: ApiType<"Operation">): Progress {
+  const share = Number(operation.progress);
   const stage = JSON.stringify([operation.steps_done, operation.blocked_by, Math.floor(share * 10)]);
   return { share, text: statusText(operation), stage };
 }
@@ -122,7 +122,7 @@ function lines(io: Io): ProgressDisplay {
   };
 }
 
-function statusText(operation: Received<"Operation">): string {
+function statusText(operation: ApiType<"Operation">): string {
   const { progress, steps_done: steps, steps_total: total, eta_ms: eta, blocked_by: blocked } = operation;
   return [
     ...(typeof progress === "number" ? [`${Math.floor(progress * 100)} %`] : []),

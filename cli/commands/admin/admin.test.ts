@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { emptyPlan, healthyCluster, healthyConditions } from "../../testing/documents.ts";
 import { CliFixture, type MockRequest, type MockResponse, problem } from "../../testing/fixture.ts";
 
 let fixture: CliFixture;
@@ -10,11 +11,13 @@ afterEach(() => fixture.close());
 
 const ok = (body: unknown, status = 200): MockResponse => ({ status, body: JSON.stringify(body) });
 
+const isPlanned = (url: string): boolean => /decommission|rebalance/.test(url);
+
 /** Every change starts operation 5. Each poll returns the next of these states; the last one repeats. */
 function operating(...states: readonly object[]): void {
   let seen = 0;
-  fixture.respond = ({ method }) => {
-    if (method !== "GET") return ok({ operation: "5" }, 202);
+  fixture.respond = ({ method, url }) => {
+    if (method !== "GET") return ok({ ...(isPlanned(url) && emptyPlan), operation: "5" }, 202);
     const state = states[Math.min(seen, states.length - 1)];
     seen += 1;
     return ok({ id: "5", ...state });
@@ -379,7 +382,7 @@ it("status shows the bytes and the share of reads of each tier", async () => {
     warm: { ...hot, nodes: 5, read_share: 0.1 },
     cold: { nodes: 1, bytes: 0, read_share: 0 },
   };
-  fixture.respond = () => ok({ tiers: { ...tiers, misplaced_replicas: 2 } });
+  fixture.respond = () => ok({ ...healthyCluster, tiers: { ...tiers, misplaced_replicas: 2 } });
   expect((await fixture.kvorum(["status"])).out).toMatch(
     /^hot .*KiB in memory, 90.0 % of reads\nwarm .*KiB on 5 nodes, 10.0 % of reads\ncold .* on 1 node, 0.0 % of reads\nmisplaced +2 replicas/m,
   );
@@ -387,8 +390,9 @@ it("status shows the bytes and the share of reads of each tier", async () => {
 
 it("status dates an outage, and names routine changes and the internal keyspace", async () => {
   const outage = { since: "2026-01-01T00:00:00Z", or_earlier: false };
-  fixture.respond = () =>
-    ok({ shard_conditions: { user: { unavailable: 1, changing: 2 }, internal: { degraded: 1 }, outage } });
+  const user = { ...healthyConditions.user, unavailable: 1, changing: 2 };
+  const internal = { ...healthyConditions.internal, degraded: 1 };
+  fixture.respond = () => ok({ ...healthyCluster, shard_conditions: { user, internal, outage } });
   expect((await fixture.kvorum(["status"])).out).toMatch(
     /^unavailable +1 shard, since 2026-01-01T00:00:00Z\nchanging +2 shards .*\ninternal +1 unhealthy shard of/m,
   );

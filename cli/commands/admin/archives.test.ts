@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, it } from "vitest";
+import { healthyCluster } from "../../testing/documents.ts";
 import { CliFixture, problem } from "../../testing/fixture.ts";
 
 const time = 1_772_366_400_000_000;
@@ -24,7 +25,7 @@ afterEach(() => fixture.close());
 function respondWith(...lists: (readonly object[])[]): void {
   fixture.respond = ({ method }) => {
     const items = method === "GET" && lists.length > 1 ? lists.shift() : lists[0];
-    return { body: JSON.stringify({ items, archives: items, cursor: null }) };
+    return { body: JSON.stringify({ ...healthyCluster, items, archives: items, cursor: null }) };
   };
 }
 const changes = () =>

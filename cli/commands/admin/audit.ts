@@ -1,6 +1,6 @@
+import type { ApiType } from "#proto";
 import { openApi } from "../../api/api.ts";
 import { pagesOf, printList } from "../../api/documents.ts";
-import type { Received } from "../../api/response-types.ts";
 import { serverTimeMicros } from "../../api/server-time.ts";
 import { json } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
@@ -10,7 +10,7 @@ import { exitCodes } from "../../exit-codes.ts";
 import type { Column } from "../../output/table.ts";
 import * as flags from "./audit-flags.ts";
 
-type AuditRecord = Received<"AuditRecord">;
+type AuditRecord = ApiType<"AuditRecord">;
 
 const pageRecords = 1_000;
 

@@ -1,7 +1,7 @@
+import type { ApiType } from "#proto";
 import { openAdmin } from "../../api/admin.ts";
 import { print } from "../../api/documents.ts";
 import { RequestError } from "../../api/request.ts";
-import type { Received } from "../../api/response-types.ts";
 import type { Action } from "../../args/actions.ts";
 import type { Context } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
@@ -37,7 +37,7 @@ function mayPassLater(error: unknown): error is RequestError {
   return error.problem.code === "blocked" || error.exitCode === exitCodes.unavailable;
 }
 
-async function check(context: Context, name: string): Promise<Received<"StoppableNode">> {
+async function check(context: Context, name: string): Promise<ApiType<"StoppableNode">> {
   const admin = openAdmin(context);
   try {
     return await admin.canStopNode(name);
@@ -46,7 +46,7 @@ async function check(context: Context, name: string): Promise<Received<"Stoppabl
   }
   // A server of an older release knows only whether any one node may fail.
   await admin.getNode(name);
-  const { nodes = 0, reason = "" } = (await admin.getCluster()).can_lose ?? {};
+  const { nodes, reason } = (await admin.getCluster()).can_lose;
   if (nodes > 0) return { name, reason };
   throw new RequestError(exitCodes.failed, `blocked: ${name} cannot be stopped safely: ${reason}`, {
     code: "blocked",

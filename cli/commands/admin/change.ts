@@ -1,4 +1,5 @@
-import { asDocument, type Document, documentsOf, print } from "../../api/documents.ts";
+import type { ApiType } from "#proto";
+import { asDocument, type Document, print } from "../../api/documents.ts";
 import { dryRun, json, plan as planId, wait } from "../../args/flags.ts";
 import type { Context } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
@@ -41,15 +42,14 @@ export function planFields({ values }: Context): { plan: string | undefined; dry
  */
 export async function followPlan(
   context: Context,
-  response: object,
+  plan: ApiType<"Plan">,
   done: string,
   { runsIfBlocked = false }: { readonly runsIfBlocked?: boolean } = {},
 ): Promise<number> {
   const dry = context.values.get(dryRun, false);
-  const plan = asDocument(response);
   const { operation } = plan;
-  const canRun = runsIfBlocked || documentsOf(plan["blockers"]).length === 0;
-  if (dry || typeof operation !== "string") return print(context, plan, () => planText(plan, dry && canRun));
+  const canRun = runsIfBlocked || plan.blockers.length === 0;
+  if (dry || operation === undefined) return print(context, plan, () => planText(plan, dry && canRun));
   if (context.values.get(json, false)) warn(context, plan);
   else context.io.err(planText(plan, false));
   return await followOrPrint(context, operation, plan, done);

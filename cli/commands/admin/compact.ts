@@ -1,6 +1,6 @@
+import type { ApiType } from "#proto";
 import { openAdmin } from "../../api/admin.ts";
 import { print } from "../../api/documents.ts";
-import type { Received } from "../../api/response-types.ts";
 import { wait } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
@@ -47,11 +47,11 @@ async function chooseNodes(context: Context): Promise<readonly string[]> {
 async function follow(
   context: Context,
   name: string,
-  started: Received<"Compaction">,
-): Promise<Received<"Node">> {
+  started: ApiType<"Compaction">,
+): Promise<ApiType<"Node">> {
   const display = progressDisplay(context.io);
   const failure = (why: string): CommandError => new CommandError(exitCodes.failed, `${name}: ${why}`);
-  const report = (compaction: Received<"Compaction">): void => {
+  const report = (compaction: ApiType<"Compaction">): void => {
     const text = `${name}: ${compactionText(compaction)}`;
     display.show({
       share: Number(compaction.done_bytes) / (Number(compaction.total_bytes) || 1),
@@ -79,7 +79,7 @@ async function follow(
 }
 
 /** Returns undefined while the cluster is unavailable, for example during an election. */
-async function poll(context: Context, name: string): Promise<Received<"Node"> | undefined> {
+async function poll(context: Context, name: string): Promise<ApiType<"Node"> | undefined> {
   try {
     return await openAdmin(context).getNode(name);
   } catch (error) {

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, it } from "vitest";
+import { healthyCluster } from "../../testing/documents.ts";
 import { CliFixture } from "../../testing/fixture.ts";
 
 let fixture: CliFixture;
@@ -16,7 +17,11 @@ it.each([
     /^warning +clocks: .* 3 ahead .* 8 hours.*misses their later/m,
   ],
 ])("R113: doctor reports the clocks of shards and nodes: %j", async (clocks, line) => {
-  const body = JSON.stringify({ shard_clocks: clocks, items: [{ name: "n2", clock_off: true }] });
+  const body = JSON.stringify({
+    ...healthyCluster,
+    shard_clocks: clocks,
+    items: [{ name: "n2", clock_off: true }],
+  });
   fixture.respond = () => ({ body });
   const { out } = await fixture.kvorum(["doctor"]);
   expect(out).toMatch(line);

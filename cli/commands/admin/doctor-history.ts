@@ -1,15 +1,14 @@
 /** The checks of `kvorum doctor` that concern key history. @module */
-import { advisedHistoryDiskPercent, hasFeature } from "#proto";
+import { type ApiType, advisedHistoryDiskPercent, hasFeature } from "#proto";
 import { plural } from "#runtime";
 import type { Admin } from "../../api/admin.ts";
-import type { Received } from "../../api/response-types.ts";
 import { durationText } from "../../output/plan.ts";
 import { bytesText, show } from "../../output/table.ts";
 import type { Finding } from "./doctor-placement.ts";
 import { historyText } from "./keyspaces.ts";
 
 /** A release up to 0.9.0 reports no windows, and gets no verdict on them. */
-export async function historyFindings(admin: Admin, cluster: Received<"Cluster">): Promise<Finding[]> {
+export async function historyFindings(admin: Admin, cluster: ApiType<"Cluster">): Promise<Finding[]> {
   if (cluster.config?.["history_disk_percent"] === undefined) return [];
   const kept = (await admin.listKeyspaces()).filter(({ history_ms: keepMs = 0 }) => keepMs > 0);
   if (kept.length === 0) return [];
@@ -21,15 +20,15 @@ export async function historyFindings(admin: Admin, cluster: Received<"Cluster">
   return [{ check: "history", verdict: "ok", detail }];
 }
 
-function missingBudget({ config, version }: Received<"Cluster">): string[] {
-  if (config?.["history_disk_percent"] !== 0) return [];
+function missingBudget({ config, version }: ApiType<"Cluster">): string[] {
+  if (config["history_disk_percent"] !== 0) return [];
   const when = hasFeature(version, "historyBudget") ? "" : "upgrade every node, and ";
   return [
     `it has no budget, and can fill the disks: ${when}run kvorum config set history_disk_percent=${advisedHistoryDiskPercent}`,
   ];
 }
 
-function problemOf(keyspace: Received<"Keyspace">): string[] {
+function problemOf(keyspace: ApiType<"Keyspace">): string[] {
   const { name, history_ms: keepMs = 0, history_window_ms: windowMs, history_problem: problem } = keyspace;
   if (windowMs == null) return [`keyspace ${name} was not checked: a shard has not reported its window`];
   if (problem === undefined) return [];

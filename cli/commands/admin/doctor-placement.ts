@@ -1,8 +1,7 @@
 /** The checks of `kvorum doctor` that concern where the shards are. @module */
-import { coreLabel } from "#proto";
+import { type ApiType, coreLabel } from "#proto";
 import { plural } from "#runtime";
 import type { Admin } from "../../api/admin.ts";
-import type { Received } from "../../api/response-types.ts";
 import { show } from "../../output/table.ts";
 import { hostOf, type Survey } from "./node-health.ts";
 
@@ -18,7 +17,7 @@ const surplusShardsMin = 8;
 const hostsMin = 3;
 
 /** An earlier release reports none of these, and gets no verdict on them. */
-export function placementFindings(cluster: Received<"Cluster">): Finding[] {
+export function placementFindings(cluster: ApiType<"Cluster">): Finding[] {
   const findings: Finding[] = [];
   for (const [kind, { survives, reason } = {}] of Object.entries(cluster.survival ?? {})) {
     if (typeof survives === "boolean")
@@ -84,7 +83,7 @@ export async function replicaFindings(admin: Admin, { cluster, nodes }: Survey):
 /** A cluster that was created before `merge_empty` existed has it turned off. */
 export async function emptyShardFindings(
   admin: Admin,
-  { config, nodes }: Received<"Cluster">,
+  { config, nodes }: ApiType<"Cluster">,
 ): Promise<Finding[]> {
   if (config?.["merge_empty"] !== false || config["merge_enabled"] === true) return [];
   const countMin = (nodes?.up ?? 0) + surplusShardsMin;

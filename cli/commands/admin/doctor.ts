@@ -1,8 +1,8 @@
 import { statfsSync } from "node:fs";
 import { BackupError, describeClosure, describeStatus, fetchStatus } from "#backup";
+import type { ApiType } from "#proto";
 import { openAdmin } from "../../api/admin.ts";
 import { defaultUrls } from "../../api/caller.ts";
-import type { Received } from "../../api/response-types.ts";
 import { json, url } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
@@ -129,7 +129,7 @@ function isDevelopmentCluster({ cluster, nodes }: Survey): boolean {
 }
 
 /** A closed cluster is ready, so that a rebuild can reach it, but it serves no client. */
-function closure(found: Received<"Cluster">): readonly Finding[] {
+function closure(found: ApiType<"Cluster">): readonly Finding[] {
   const detail = describeClosure(found);
   return detail === undefined ? [] : [{ check: "closed", verdict: "failed", detail }];
 }
@@ -146,15 +146,15 @@ async function standbyHealth(context: Context): Promise<Finding> {
   }
 }
 
-function scrubHealth({ scrub }: Received<"Cluster">): Finding[] {
+function scrubHealth({ scrub }: ApiType<"Cluster">): Finding[] {
   if (scrub === undefined) return [];
-  const { mismatch = 0, overdue = 0 } = scrub;
+  const { mismatch, overdue } = scrub;
   const verdict = mismatch > 0 ? "failed" : overdue > 0 ? "warning" : "ok";
   return [{ check: "scrub", verdict, detail: scrubText(scrub) }];
 }
 
 /** A cluster below version 7 records no archives, and a standby follows that of its primary. */
-function missingArchive({ archives, standby }: Received<"Cluster">): Finding[] {
+function missingArchive({ archives, standby }: ApiType<"Cluster">): Finding[] {
   if (archives?.length !== 0 || standby === true) return [];
   const detail =
     "none is recorded, so the data cannot be restored to a point in time: run kvorum backup DEST --follow";
@@ -167,13 +167,15 @@ function archiveHealth(archive: Archive): Finding {
   return { check: "archive", verdict, detail: archiveText(archive) };
 }
 
-function shardHealth({ shards = {}, shard_conditions: conditions }: Received<"Cluster">): Finding {
-  const { total = "?", leaderless = 0, under_replicated: underReplicated = 0 } = shards;
+function shardHealth({ shards, shard_conditions: conditions }: ApiType<"Cluster">): Finding {
+  const { total, leaderless, under_replicated: underReplicated } = { ...shards };
   const detail = `${total} total, ${leaderless} leaderless, ${underReplicated} under-replicated`;
-  // An earlier release does not tell an outage from a routine change.
-  const { user = { unavailable: leaderless, degraded: underReplicated }, internal = {} } = conditions ?? {};
+  // A node of 0.10.0 reports no conditions, and so does not tell an outage from a routine change.
+  const groups = conditions
+    ? [conditions.user, conditions.internal]
+    : [{ unavailable: leaderless, degraded: underReplicated }];
   const has = (condition: "unavailable" | "degraded"): boolean =>
-    (user[condition] ?? 0) + (internal[condition] ?? 0) > 0;
+    groups.some((group) => group[condition] > 0);
   return {
     check: "shards",
     verdict: has("unavailable") ? "failed" : has("degraded") ? "warning" : "ok",

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { healthyCluster } from "../../testing/documents.ts";
 import { CliFixture, problem } from "../../testing/fixture.ts";
 
 let fixture: CliFixture;
@@ -99,7 +100,7 @@ describe("key history in the reports", () => {
     const config = { history_disk_percent: percent };
     fixture.respond = ({ url }) => ({
       body: JSON.stringify({
-        version: 10,
+        ...healthyCluster,
         config,
         items: url.includes("keyspaces") ? items : [],
         cursor: null,

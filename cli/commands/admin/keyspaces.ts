@@ -1,6 +1,6 @@
+import type { ApiType } from "#proto";
 import { openAdmin } from "../../api/admin.ts";
 import { printList } from "../../api/documents.ts";
-import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
@@ -9,7 +9,7 @@ import { durationText } from "../../output/plan.ts";
 import { bytesText, type Column } from "../../output/table.ts";
 import { followChange } from "./change.ts";
 
-const columns: readonly Column<Received<"Keyspace">>[] = [
+const columns: readonly Column<ApiType<"Keyspace">>[] = [
   { title: "NAME", cell: (keyspace) => keyspace.name },
   { title: "PARTITION", cell: (keyspace) => keyspace.partition },
   { title: "SLOTS", cell: (keyspace) => keyspace.slots, right: true },
@@ -23,7 +23,7 @@ const columns: readonly Column<Received<"Keyspace">>[] = [
   { title: "READABLE", cell: readableText },
 ];
 
-function readableText(keyspace: Received<"Keyspace">): string | undefined {
+function readableText(keyspace: ApiType<"Keyspace">): string | undefined {
   const {
     history_ms: keepMs = 0,
     history_window_ms: windowMs,
@@ -33,7 +33,7 @@ function readableText(keyspace: Received<"Keyspace">): string | undefined {
   return `${durationText(windowMs)}${fitsMs < keepMs ? ` (${durationText(fitsMs)} will fit)` : ""}`;
 }
 
-function limitText({ max_bytes: maxBytes, full }: Received<"Keyspace">): string {
+function limitText({ max_bytes: maxBytes, full }: ApiType<"Keyspace">): string {
   return maxBytes === undefined ? "none" : `${bytesText(maxBytes)}${full === true ? " (full)" : ""}`;
 }
 

@@ -1,6 +1,6 @@
+import type { ApiType } from "#proto";
 import { openAdmin } from "../../api/admin.ts";
 import { print, printList } from "../../api/documents.ts";
-import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
@@ -12,7 +12,7 @@ import { followChange, followPlan, planFields } from "./change.ts";
 import { within } from "./flags.ts";
 import { orWithoutQuorum } from "./without-quorum.ts";
 
-const columns: readonly Column<Received<"Node">>[] = [
+const columns: readonly Column<ApiType<"Node">>[] = [
   { title: "NAME", cell: (node) => node.name },
   { title: "ID", cell: (node) => node.id, right: true },
   {
@@ -65,8 +65,9 @@ const drain: Action = {
       ...planFields(context),
     });
     const done = `drained ${name}: it leads no shard and keeps its replicas`;
-    const follow = context.values.get(set.dryRun, false) ? followPlan : followChange;
-    return follow(context, started, done);
+    if (!context.values.get(set.dryRun, false)) return followChange(context, started, done);
+    // The method's type is that of its last overload, which is not the dry run.
+    return followPlan(context, started as ApiType<"Plan">, done);
   },
 };
 

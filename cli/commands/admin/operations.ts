@@ -1,6 +1,6 @@
+import type { ApiType } from "#proto";
 import { openAdmin } from "../../api/admin.ts";
 import { print, printFields, printList } from "../../api/documents.ts";
-import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import type { Run } from "../../command.ts";
@@ -10,7 +10,7 @@ import { type Column, show as shown } from "../../output/table.ts";
 import { followPlan, planFields } from "./change.ts";
 import { split } from "./flags.ts";
 
-const columns: readonly Column<Received<"Operation">>[] = [
+const columns: readonly Column<ApiType<"Operation">>[] = [
   { title: "ID", cell: (operation) => operation.id, right: true },
   { title: "KIND", cell: (operation) => operation.kind },
   { title: "STATE", cell: (operation) => operation.state },
@@ -20,15 +20,15 @@ const columns: readonly Column<Received<"Operation">>[] = [
   { title: "REASON", cell: reasonText },
 ];
 
-function doneText({ progress }: Received<"Operation">): string {
+function doneText({ progress }: ApiType<"Operation">): string {
   return typeof progress === "number" ? `${Math.floor(progress * 100)} %` : "-";
 }
 
-function leftText(operation: Received<"Operation">): string {
+function leftText(operation: ApiType<"Operation">): string {
   return operation.state === "running" ? durationText(operation.eta_ms) + assumptionText(operation) : "-";
 }
 
-function reasonText({ reason, blocked_by: blocked, detail }: Received<"Operation">): string {
+function reasonText({ reason, blocked_by: blocked, detail }: ApiType<"Operation">): string {
   return [
     shown(reason),
     ...(typeof detail === "string" ? [detail] : []),
@@ -61,7 +61,7 @@ const cancel: Action = {
   flags: [],
   run: async (context, id) => {
     const after = await openAdmin(context).cancelOperation(id);
-    return print(context, after, () => `operation ${id} is ${shown(after.state ?? "cancelled")}\n`);
+    return print(context, after, () => `operation ${id} is ${shown(after.state)}\n`);
   },
 };
 
@@ -73,7 +73,7 @@ export const rebalance: Run = async (context) => {
   // An earlier release rejects the field, so it is sent only on request.
   const fields = { ...planFields(context), split: context.values.get(split, false) || undefined };
   const plan = await openAdmin(context).rebalance(fields);
-  const { steps = [], splits = [] } = plan;
+  const { steps, splits = [] } = plan;
   const isUneven = plan.needs_splits === true || (plan.empty_nodes ?? []).length > 0;
   const done =
     isUneven && steps.length + splits.length === 0 ? "nothing was moved" : "rebalanced the cluster";

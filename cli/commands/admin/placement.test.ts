@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, it } from "vitest";
+import { emptyPlan, healthyCluster } from "../../testing/documents.ts";
 import { CliFixture, type MockResponse, problem } from "../../testing/fixture.ts";
 
 let fixture: CliFixture;
@@ -14,6 +15,7 @@ const kvorum = (line: string) => fixture.kvorum(line.split(" "));
 it("status and doctor show what the cluster survives, and why nodes are empty", async () => {
   fixture.respond = () =>
     ok({
+      ...healthyCluster,
       placement: { warning: "too few voters" },
       survival: { host: { survives: null, reason: "no labels" }, zone: { survives: false, reason: "a" } },
       empty_nodes: [{ nodes: ["n4", "n5"], cause: "too_few_shards", reason: "one shard" }],
@@ -31,7 +33,7 @@ it.each([false, true])("doctor advises merges of empty shards unless merge_empty
   fixture.respond = ({ url }) => {
     if (url.includes("/keyspaces")) return ok({ items: [{ name: "log", partition: "range", shards: 20 }] });
     if (url.includes("/shards")) return ok({ items: Array.from({ length: 20 }, () => ({ keys: 0 })) });
-    return ok({ nodes: { up: 3 }, config: { merge_empty: isOn } });
+    return ok({ ...healthyCluster, nodes: { up: 3 }, config: { merge_empty: isOn } });
   };
   expect((await kvorum("doctor")).out.includes("keyspace log has 20 empty shards")).toBe(!isOn);
 });
@@ -49,7 +51,7 @@ it("a change of the replica count warns first, and is made although a server has
 
 it("a rebalance sends split only on request, and offers a plan that only splits", async () => {
   const splits = [{ shard: 1, ways: 5, bytes: 0 }];
-  fixture.respond = ({ body }) => ok({ plan: "p1", ...(body.includes("split") ? { splits } : {}) });
+  fixture.respond = ({ body }) => ok({ ...emptyPlan, ...(body.includes("split") ? { splits } : {}) });
   expect((await kvorum("rebalance --split --dry-run")).out).toMatch(/^split shard 1 .* into 5\n.*--plan p1/);
   expect((await kvorum("rebalance --dry-run")).out).toMatch(/^nothing to do/);
 });

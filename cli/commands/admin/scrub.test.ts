@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, it } from "vitest";
+import { healthyCluster } from "../../testing/documents.ts";
 import { CliFixture } from "../../testing/fixture.ts";
 
 let fixture: CliFixture;
@@ -14,6 +15,7 @@ function respondWith(document: object): void {
 
 it("R106: status and doctor show a mismatch, and status a damaged node", async () => {
   respondWith({
+    ...healthyCluster,
     scrub: { mismatch: 1 },
     nodes: { damaged: 1 },
     items: [{ name: "n2", damage: "bad block" }],

@@ -3,7 +3,6 @@ import { plural } from "#runtime";
 import { openAdmin } from "../../api/admin.ts";
 import { print } from "../../api/documents.ts";
 import { RequestError } from "../../api/request.ts";
-import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import { wait } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
@@ -17,8 +16,8 @@ type Scrub = ApiType<"Scrub">;
 type ScrubRun = ApiType<"ScrubRun">;
 
 /** The line of `kvorum status`. */
-export function scrubText(summary: Received<"ScrubSummary">): string {
-  const { ok = 0, unchecked = 0, mismatch = 0, overdue = 0, oldest_age_ms: ageMs } = summary;
+export function scrubText(summary: ApiType<"ScrubSummary">): string {
+  const { ok, unchecked, mismatch, overdue, oldest_age_ms: ageMs } = summary;
   const counts = [
     ...(mismatch > 0 ? [`${mismatch} MISMATCHED (see kvorum scrub show)`] : []),
     `${ok} ok`,

@@ -1,7 +1,7 @@
+import type { ApiType } from "#proto";
 import { shardBoundText } from "#proto/responses";
 import { openAdmin } from "../../api/admin.ts";
 import { printFields, printList } from "../../api/documents.ts";
-import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { type Setting, UsageError } from "../../args/setting.ts";
@@ -9,7 +9,7 @@ import type { Context, Run } from "../../command.ts";
 import { bytesText, type Column, coresText } from "../../output/table.ts";
 import { followChange, printPreview } from "./change.ts";
 
-const columns: readonly Column<Received<"Shard">>[] = [
+const columns: readonly Column<ApiType<"Shard">>[] = [
   { title: "ID", cell: (shard) => shard.id, right: true },
   { title: "KEYSPACE", cell: (shard) => shard.keyspace },
   { title: "RANGE", cell: (shard) => `[${shard.start},${shard.end})` },
@@ -24,22 +24,22 @@ const columns: readonly Column<Received<"Shard">>[] = [
 ];
 
 /** Names of the nodes that hold a replica; a learner is marked, as it does not count towards a quorum. */
-function replicaText(replicas: Received<"Shard">["replicas"] = []): string {
+function replicaText(replicas: ApiType<"Shard">["replicas"] = []): string {
   return replicas.map(({ node, role }) => (role === "learner" ? `${node}(${role})` : node)).join(",");
 }
 
 /** Replaces the shards' hex bounds by text, unless the output is JSON. */
 async function withTextBounds(
   context: Context,
-  shards: readonly Received<"Shard">[],
-): Promise<readonly Received<"Shard">[]> {
+  shards: readonly ApiType<"Shard">[],
+): Promise<readonly ApiType<"Shard">[]> {
   if (context.values.get(set.json, false) || shards.every(({ start, end }) => !start && !end)) return shards;
   const keyspaces = await openAdmin(context).listKeyspaces();
   const partitions = new Map(keyspaces.map(({ name, partition }) => [name, partition]));
   return shards.map((shard) => {
     // The list omits the internal keyspace, which is a hash keyspace.
     const partition = partitions.get(shard.keyspace ?? "") ?? "hash";
-    const { start = "", end = "" } = shard;
+    const { start, end } = shard;
     return { ...shard, start: shardBoundText(start, partition), end: shardBoundText(end, partition) };
   });
 }

@@ -1,8 +1,8 @@
 import { describeClosure } from "#backup";
+import type { ApiType } from "#proto";
 import { plural } from "#runtime";
 import { openAdmin } from "../../api/admin.ts";
 import { print } from "../../api/documents.ts";
-import type { Received } from "../../api/response-types.ts";
 import { json, keyspace } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
@@ -18,7 +18,7 @@ export const status: Run = orWithoutQuorum(async (context) => {
   const { cluster, troubles } = context.values.get(json, false)
     ? { cluster: await openAdmin(context).getCluster(), troubles: [] }
     : await surveyCluster(context);
-  const { placement = {}, nodes = {}, shards = {}, can_lose: canLose = {} } = cluster;
+  const { placement, nodes, shards, can_lose: canLose } = cluster;
   const standby =
     cluster.standby === true
       ? [["standby", await (await import("../standby/state.ts")).statusText(context)] as [string, unknown]]
@@ -33,14 +33,14 @@ export const status: Run = orWithoutQuorum(async (context) => {
       ...(closure === undefined ? [] : [["closed", closure] as [string, unknown]]),
       [
         "placement",
-        `leader ${placement.leader ?? "none"}, term ${placement.term}, on ${listText(placement.members)}`,
+        `leader ${placement?.leader ?? "none"}, term ${placement?.term}, on ${listText(placement?.members)}`,
       ],
-      ["nodes", counts(nodes)],
-      ["shards", counts(shards)],
+      ["nodes", counts({ ...nodes })],
+      ["shards", counts({ ...shards })],
       ...conditionFacts(cluster.shard_conditions),
       [
         "can lose",
-        `${canLose.nodes ?? "-"} ${canLose.nodes === 1 ? "node" : "nodes"}: ${canLose.reason ?? "-"}`,
+        `${canLose?.nodes ?? "-"} ${canLose?.nodes === 1 ? "node" : "nodes"}: ${canLose?.reason ?? "-"}`,
       ],
       ...survivalFacts(cluster),
       ...scrubFacts(cluster),
@@ -50,24 +50,22 @@ export const status: Run = orWithoutQuorum(async (context) => {
   );
 });
 
-/** What the counts of the shards mean, if not all are healthy. An earlier release does not say. */
-function conditionFacts({
-  user,
-  internal,
-  outage,
-}: Received<"Cluster">["shard_conditions"] = {}): [string, unknown][] {
+/** What the counts of the shards mean, if not all are healthy. A node of 0.10.0 does not say. */
+function conditionFacts(conditions: ApiType<"Cluster">["shard_conditions"]): [string, unknown][] {
+  if (conditions === undefined) return [];
+  const { user, internal, outage } = conditions;
   const lines: [string, unknown][] = [];
   if (outage !== undefined) {
-    const shards = plural((user?.unavailable ?? 0) + (internal?.unavailable ?? 0), "shard");
+    const shards = plural(user.unavailable + internal.unavailable, "shard");
     lines.push([
       "unavailable",
       `${shards}, since ${outage.since}${outage.or_earlier === true ? " or earlier" : ""}`,
     ]);
   }
-  const changing = (user?.changing ?? 0) + (internal?.changing ?? 0);
+  const changing = user.changing + internal.changing;
   if (changing > 0)
     lines.push(["changing", `${plural(changing, "shard")} in a routine change of leader or members`]);
-  const unhealthy = (internal?.degraded ?? 0) + (internal?.unavailable ?? 0);
+  const unhealthy = internal.degraded + internal.unavailable;
   if (unhealthy > 0)
     lines.push([
       "internal",
@@ -76,15 +74,15 @@ function conditionFacts({
   return lines;
 }
 
-/** An earlier release does not say. */
-function survivalFacts({ survival = {} }: Received<"Cluster">): [string, unknown][] {
-  return Object.entries(survival).map(([kind, { survives, reason } = {}]) => {
+function survivalFacts({ survival }: ApiType<"Cluster">): [string, unknown][] {
+  if (survival === undefined) return [];
+  return Object.entries(survival).map(([kind, { survives, reason }]) => {
     const verdict = survives === true ? "tolerated" : survives === false ? "not tolerated" : "not checked";
     return [`${kind} loss`, `${verdict}: ${reason}`];
   });
 }
 
-function scrubFacts({ scrub, config }: Received<"Cluster">): [string, unknown][] {
+function scrubFacts({ scrub, config }: ApiType<"Cluster">): [string, unknown][] {
   if (scrub === undefined) return [];
   return [["scrub", scrubText(scrub) + (config?.["scrub_interval_ms"] === 0 ? "; turned off" : "")]];
 }
@@ -97,15 +95,15 @@ function archiveFacts(archives: readonly Archive[] | undefined): [string, unknow
 }
 
 /** A cluster of an earlier release reports no tiers. */
-function tierFacts(tiers: Received<"Cluster">["tiers"]): [string, unknown][] {
+function tierFacts(tiers: ApiType<"Cluster">["tiers"]): [string, unknown][] {
   if (tiers === undefined) return [];
   const lines = (["hot", "warm", "cold"] as const).map((name): [string, unknown] => {
-    const { nodes, bytes, read_share: share } = tiers[name] ?? {};
+    const { nodes, bytes, read_share: share } = tiers[name];
     const place = name === "hot" ? "in memory" : `on ${nodes} ${nodes === 1 ? "node" : "nodes"}`;
     const reads = share == null ? "no reads" : `${(share * 100).toFixed(1)} % of reads`;
     return [name, `${bytesText(bytes)} ${place}, ${reads}`];
   });
-  const { misplaced_replicas: misplaced = 0, note } = tiers;
+  const { misplaced_replicas: misplaced, note } = tiers;
   if (misplaced > 0)
     lines.push([
       "misplaced",
@@ -123,7 +121,7 @@ export const locate: Run = async (context) => {
 /** `kvorum why KEY` */
 export const why: Run = async (context) => {
   const found = await openAdmin(context).explainKey(keyFields(context));
-  const decisions = (found.decisions ?? []).map(
+  const decisions = found.decisions.map(
     ({ at, kind, reason }) => `${show(at)}  ${show(kind)}: ${show(reason)}\n`,
   );
   const lines = decisions.length === 0 ? ["no placement decision is recorded for this shard\n"] : decisions;
@@ -140,12 +138,12 @@ function keyFields(context: Context): { key: string; keyspace: string | undefine
   return { key, keyspace: context.values.get(keyspace) };
 }
 
-function locationFacts({ shard, leader, replicas, epoch }: Received<"Location">): [string, unknown][] {
+function locationFacts({ shard, leader, replicas, epoch }: ApiType<"Location">): [string, unknown][] {
   return [
     ["shard", shard],
     ["leader", leader],
     ["replicas", replicas],
-    ["epoch", `version ${epoch?.version}, conf_version ${epoch?.conf_version}`],
+    ["epoch", `version ${epoch.version}, conf_version ${epoch.conf_version}`],
   ];
 }
 

@@ -1,5 +1,5 @@
+import type { ApiType } from "#proto";
 import { fetchOne, print } from "../../api/documents.ts";
-import type { Received } from "../../api/response-types.ts";
 import { json } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
@@ -21,7 +21,7 @@ export const top: Run = async (context) => {
   return print(context, report, () => reportText(report));
 };
 
-function fetchTop(context: Context, rows: number): Promise<Received<"Top">> {
+function fetchTop(context: Context, rows: number): Promise<ApiType<"Top">> {
   return fetchOne<"Top">(context, "/v1/top", { limit: `${context.values.get(topRows, rows)}` });
 }
 
@@ -50,29 +50,29 @@ function rateText(perS = 0): string {
   return perS >= 100 || perS === 0 ? perS.toFixed(0) : perS.toFixed(perS >= 1 ? 1 : 2);
 }
 
-const keyColumns: readonly Column<Received<"TopKey"> | Received<"TopValue">>[] = [
+const keyColumns: readonly Column<ApiType<"TopKey"> | ApiType<"TopValue">>[] = [
   { title: "KEYSPACE", cell: ({ keyspace }) => plainText(keyspace) },
   { title: "KEY", cell: ({ key, truncated }) => plainText(key) + (truncated === true ? "…" : "") },
 ];
 
-const hotColumns: readonly Column<Received<"TopKey">>[] = [
+const hotColumns: readonly Column<ApiType<"TopKey">>[] = [
   { title: "READS/S", right: true, cell: (key) => rateText(key.reads_per_s) },
   { title: "WRITES/S", right: true, cell: (key) => rateText(key.writes_per_s) },
   { title: "ERROR", right: true, cell: ({ error_per_s: error }) => (error ? `±${rateText(error)}` : "") },
   ...keyColumns,
 ];
 
-const valueColumns: readonly Column<Received<"TopValue">>[] = [
+const valueColumns: readonly Column<ApiType<"TopValue">>[] = [
   { title: "SIZE", right: true, cell: ({ bytes }) => bytesText(bytes) },
   { title: "SEEN IN", cell: ({ operation }) => operation },
   ...keyColumns,
 ];
 
-const tokenColumns: readonly Column<Received<"TopToken">>[] = [
+const tokenColumns: readonly Column<ApiType<"TopToken">>[] = [
   { title: "REQUESTS/S", right: true, cell: (token) => rateText(token.requests_per_s) },
   { title: "HELD/S", right: true, cell: (token) => rateText(token.held_per_s) },
   { title: "REJECTED/S", right: true, cell: (token) => rateText(token.rejected_per_s) },
-  { title: "BYTES/S", right: true, cell: (token) => bytesText(Math.round(token.bytes_per_s ?? 0)) },
+  { title: "BYTES/S", right: true, cell: (token) => bytesText(Math.round(token.bytes_per_s)) },
   { title: "TOKEN", cell: ({ name }) => plainText(name) },
   {
     title: "BUSIEST ADDRESS",
@@ -81,8 +81,8 @@ const tokenColumns: readonly Column<Received<"TopToken">>[] = [
   },
 ];
 
-function reportText(report: Received<"Top">): string {
-  const { keys = [], values = [], tokens = [], sources = [], missing = [], reads_per_s: reads } = report;
+function reportText(report: ApiType<"Top">): string {
+  const { keys, values, tokens, sources, missing, reads_per_s: reads } = report;
   const section = <Row>(title: string, columns: readonly Column<Row>[], rows: readonly Row[]): string =>
     rows.length === 0 ? `\n${title}: none\n` : `\n${title}\n${table(columns, rows)}`;
   const scope =
@@ -90,7 +90,7 @@ function reportText(report: Received<"Top">): string {
       ? "only this token and its keys"
       : `${rateText(reads)} reads/s, ${rateText(report.writes_per_s)} writes/s`;
   // A flood that waits for its share can have fewer requests than the tokens that it slows down.
-  const [suspect] = tokens.toSorted((a, b) => (b.held_per_s ?? 0) - (a.held_per_s ?? 0));
+  const [suspect] = tokens.toSorted((a, b) => b.held_per_s - a.held_per_s);
   return [
     `The last minute on ${sources.length} ${sources.length === 1 ? "process" : "processes"}: ${scope}\n`,
     missing.length === 0 ? "" : `Incomplete: no report from ${plainText(missing.join(", "))}\n`,
@@ -101,7 +101,7 @@ function reportText(report: Received<"Top">): string {
   ].join("");
 }
 
-function nextStep({ name = "", stored }: Received<"TopToken">): string {
+function nextStep({ name, stored }: ApiType<"TopToken">): string {
   return stored === true
     ? `To throttle a token: kvorum tokens set ${shellWord(plainText(name))} --requests-per-s N (or --bytes-per-s N)`
     : `Only a stored token can be throttled. Give the clients of ${plainText(name)} one: kvorum tokens create`;

@@ -1,14 +1,14 @@
+import type { ApiType } from "#proto";
 import { openApi } from "../../api/api.ts";
 import { asDocument, fetchAll, fetchOne, print, printList } from "../../api/documents.ts";
 import { durationOf } from "../../api/keys.ts";
-import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import { idempotencyId, leaseTtl } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { type Column, facts, table } from "../../output/table.ts";
 
-const columns: readonly Column<Received<"ListedLease">>[] = [
+const columns: readonly Column<ApiType<"ListedLease">>[] = [
   { title: "ID", cell: (lease) => lease.id },
   { title: "TTL MS", cell: (lease) => lease.ttl_ms, right: true },
   { title: "EXPIRES", cell: (lease) => lease.expires },
@@ -53,7 +53,7 @@ const show: Action = {
   flags: [],
   run: async (context, id) => {
     const lease = await fetchOne<"Lease">(context, pathOf(id));
-    const { keys = [], ...head } = lease;
+    const { keys, ...head } = lease;
     return print(context, lease, () => `${facts(Object.entries(head))}\n${table(keyColumns, keys)}`);
   },
 };

@@ -1,3 +1,4 @@
+import type { ApiType } from "#proto";
 import { plural } from "#runtime";
 import { withAction } from "../../api/action.ts";
 import { type Api, openApi } from "../../api/api.ts";
@@ -5,14 +6,13 @@ import { asDocument } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
 import { Pager } from "../../api/pager.ts";
 import { RequestError } from "../../api/request.ts";
-import type { Received } from "../../api/response-types.ts";
 import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import type { KeyProgress } from "../../output/key-progress.ts";
 import { deferInterrupt } from "./interruption.ts";
 import { undoLine } from "./undo-line.ts";
 
-type Page = Received<"DeletedRange">;
+type Page = ApiType<"DeletedRange">;
 
 /** The first character of a cursor once all keys are deleted, and only their history remains. */
 const purgeMarker = "~";

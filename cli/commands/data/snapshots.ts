@@ -1,8 +1,8 @@
+import type { ApiType } from "#proto";
 import { openAdmin } from "../../api/admin.ts";
 import { openApi } from "../../api/api.ts";
 import { print, printList } from "../../api/documents.ts";
 import { durationOf } from "../../api/keys.ts";
-import type { Received } from "../../api/response-types.ts";
 import { deleteSnapshot, openSnapshot, renewSnapshot } from "../../api/snapshots.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
@@ -12,9 +12,9 @@ import { bytesText, type Column, show } from "../../output/table.ts";
 const boundText = (bound: unknown): string =>
   bound === undefined || typeof bound === "string" ? show(bound) : JSON.stringify(bound);
 
-const columns: readonly Column<Received<"ListedSnapshot">>[] = [
+const columns: readonly Column<ApiType<"ListedSnapshot">>[] = [
   { title: "ID", cell: (snapshot) => snapshot.id },
-  { title: "KEYSPACES", cell: (snapshot) => snapshot.keyspaces?.join(",") },
+  { title: "KEYSPACES", cell: (snapshot) => snapshot.keyspaces.join(",") },
   { title: "START", cell: (snapshot) => boundText(snapshot.start) },
   { title: "END", cell: (snapshot) => boundText(snapshot.end) },
   { title: "KEPT", cell: (snapshot) => bytesText(snapshot.kept_bytes), right: true },

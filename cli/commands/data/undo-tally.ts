@@ -1,4 +1,5 @@
 import { UndoRun } from "#client/shared";
+import type { ApiType } from "#proto";
 import { collectionKeyPattern } from "#proto/responses";
 import { plural } from "#runtime";
 import type { Api } from "../../api/api.ts";
@@ -6,14 +7,14 @@ import { asDocument } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
 import type { Pager } from "../../api/pager.ts";
 import type { Request } from "../../api/request.ts";
-import type { Received } from "../../api/response-types.ts";
 import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import type { UndoArguments } from "./undo-line.ts";
 
-export type Page = Received<"UndoPage">;
-export type UndoneKey = Received<"UndoneKey">;
-export type Result = NonNullable<UndoneKey["result"]>;
+/** A node of 0.10.0 omits `index_keys`. */
+export type Page = Omit<ApiType<"UndoPage">, "index_keys"> & { readonly index_keys?: number };
+export type UndoneKey = ApiType<"UndoneKey">;
+export type Result = UndoneKey["result"];
 
 const samplesMax = 5;
 export const resultTexts: Readonly<Record<Result, string>> = {
@@ -67,9 +68,9 @@ export class Tally extends UndoRun<Page> {
     this.indexKeys += page.index_keys ?? 0;
     this.isComplete &&= page.complete === true;
     this.isNearLimit ||= page.near_limit === true;
-    this.hasLostResponse ||= (page.in_doubt ?? 0) > 0 || this.writes > this.written;
-    this.#hasSkippedRecord ||= (page.skipped ?? []).some(isOutsideRecord);
-    for (const key of [...(page.samples ?? []), ...(page.skipped ?? [])])
+    this.hasLostResponse ||= page.in_doubt > 0 || this.writes > this.written;
+    this.#hasSkippedRecord ||= page.skipped.some(isOutsideRecord);
+    for (const key of [...page.samples, ...page.skipped])
       if (this.samples.filter(({ result }) => result === key.result).length < samplesMax)
         this.samples.push(key);
     return page;
@@ -131,7 +132,7 @@ export class Tally extends UndoRun<Page> {
       harmless: true,
       onUnknown,
     };
-    const page: Page = asDocument(
+    const page = asDocument(
       await pager
         .page((defaultTimeoutMs) => api.json({ ...request, defaultTimeoutMs }))
         .catch((error: unknown) => {
@@ -141,9 +142,9 @@ export class Tally extends UndoRun<Page> {
           throw error;
         }),
     );
-    if (page.counts === undefined)
+    if (page["counts"] === undefined)
       throw new CommandError(exitCodes.failed, "the response lacks the counts: is this a Kvorum node?");
-    return page;
+    return page as Page;
   }
 }
 

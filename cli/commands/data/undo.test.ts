@@ -18,7 +18,17 @@ const respondWith = (...responses: readonly MockResponse[]): void => {
 const actionOf = (at: number): unknown => fixture.requests[at]?.headers["kvorum-action"];
 
 describe("undo", () => {
-  const page = { first: since, until, resolved: until, action: "a", samples: [], skipped: [], cursor: null };
+  const page = {
+    written: 0,
+    earliest: 0,
+    first: since,
+    until,
+    resolved: until,
+    action: "a",
+    samples: [],
+    skipped: [],
+    cursor: null,
+  };
   const first = ok({
     ...page,
     counts: { restored: 2 },

@@ -1,6 +1,6 @@
+import type { ApiType } from "#proto";
 import { openAdmin } from "../../api/admin.ts";
 import { print, printList } from "../../api/documents.ts";
-import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import { type Setting, UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
@@ -8,10 +8,10 @@ import { shellWord } from "../../output/shell.ts";
 import { bytesText, type Column, facts } from "../../output/table.ts";
 import { bytesPerS, grants, overlap, requestsPerS, tokenSettings, tokenTtl } from "./flags.ts";
 
-type Token = Received<"Token">;
+type Token = ApiType<"Token">;
 
 /** Spells the grants as `--grant` takes them. */
-function grantsText({ grants: all = [] }: Token): string {
+function grantsText({ grants: all }: Token): string {
   const texts = all.map(({ role, keyspace, prefix }) => {
     const text = `${role}${keyspace === undefined ? "" : `@${keyspace}`}`;
     return prefix === undefined ? text : `${text}:${shellWord(prefix)}`;
@@ -57,7 +57,11 @@ function fieldsOf(context: Context): Readonly<Record<string, unknown>> {
 }
 
 /** A secret is the only text on stdout, so that a script can capture it. */
-function printChange(context: Context, token: Token, done: string): number {
+function printChange(
+  context: Context,
+  token: Pick<Token, "secret" | "unconfirmed" | "warnings">,
+  done: string,
+): number {
   const { secret, unconfirmed = [], warnings = [] } = token;
   const late = `not confirmed by ${unconfirmed.join(", ")}. A process that is down learns of the change before it accepts a stored token; one that runs but is cut off keeps its old tokens until it reconnects`;
   for (const warning of [...warnings, ...(unconfirmed.length > 0 ? [late] : [])])
@@ -89,7 +93,7 @@ const create: Action = {
   names: "name",
   flags: limits,
   run: async (context, name) => {
-    const body = { name, ...fieldsOf(context) };
+    const body = { name, ...fieldsOf(context) } as ApiType<"NewToken">;
     if (flagOf(context, grants) === undefined)
       throw new UsageError("tokens create: give --grant, such as --grant write@default:billing/");
     return printChange(context, await openAdmin(context).createToken(body), `created token ${name}`);

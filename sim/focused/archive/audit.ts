@@ -1,4 +1,5 @@
 /** R80: whatever an archive reports as restorable restores to a state that the cluster had. @module */
+
 import {
   archiveSections,
   BackupError,
@@ -8,7 +9,7 @@ import {
   type TimeRange,
 } from "#backup";
 import type { Archive } from "#backup/testing";
-import type { Received } from "#proto/responses";
+import type { ApiType } from "#proto";
 import type { Random } from "#runtime";
 import type { CopiedRow, State, Timeline } from "../../checker/past/timeline.ts";
 import { Violation } from "../../checker/violation.ts";
@@ -66,17 +67,17 @@ export class Audit {
    * @returns false if one of them cannot be restored
    * @throws Violation if one has a wrong state
    */
-  async isTrue(record: Received<"Archive">, objects: ReadonlyMap<string, Uint8Array>): Promise<boolean> {
+  async isTrue(record: ApiType<"Archive">, objects: ReadonlyMap<string, Uint8Array>): Promise<boolean> {
     const archive = await openArchive(storeOf(objects));
-    const { restorable: { from = 0, to = 0 } = {}, gaps = [], gap_count: gapCount } = record;
+    const { restorable: { from = 0, to = 0 } = {}, gaps, gap_count: gapCount } = record;
     // A record lists only the latest gaps.
     const listedFrom = gaps.length === gapCount ? from : (gaps[0]?.from ?? to);
     const range = { fromMicros: Math.max(listedFrom, archive.index.startMicros), toMicros: to };
-    const edges = gaps.flatMap((gap) => [(gap.from ?? 0) - 1, (gap.to ?? 0) + 1]);
+    const edges = gaps.flatMap((gap) => [gap.from - 1, gap.to + 1]);
     const isListed = (micros: number): boolean =>
       range.fromMicros <= micros &&
       micros <= range.toMicros &&
-      !gaps.some((gap) => (gap.from ?? 0) <= micros && micros <= (gap.to ?? 0));
+      !gaps.some((gap) => gap.from <= micros && micros <= gap.to);
     try {
       for (const micros of [...this.#timesOf(range), ...edges].filter(isListed))
         await this.#checkTime(archive, micros, undefined);
