@@ -5,3 +5,7 @@
 
 export { unwrapIdentity } from "./identity.ts";
 export { decodeLegacyEntry, legacyEntryFormat } from "./shard-entry.ts";
+export { possiblyOnlyKeyspace } from "./archive-scope.ts";
+export { SlotCandidates } from "./backup-slots.ts";
+export { decodeLegacyApplied, decodeLegacyHardState } from "./raft-rows.ts";
+export { decodeLegacySessionRow } from "./session-rows.ts";

@@ -3,8 +3,8 @@
  * usually shows whether the archive is partial.
  * @module
  */
+import { possiblyOnlyKeyspace } from "#legacy";
 import type { Store } from "../base/store.ts";
-import type { ArchiveIndex } from "./archive-index.ts";
 import {
   asDamage,
   documentOf,
@@ -29,9 +29,10 @@ export async function findLostMarker(store: Store): Promise<LostMarker | undefin
   if (id === undefined) return undefined;
   const { tail } = await findTail(store, id);
   if (tail === undefined) return undefined;
-  const marker: Marker = { archive: formatVersion, id, keyspace: tail.index.configuration?.only };
+  const { configuration, spans } = tail.index;
+  const marker: Marker = { archive: formatVersion, id, keyspace: configuration?.only };
   const text = `${markerName} is missing: create it with the content ${JSON.stringify(marker)}`;
-  const keyspace = possiblyOnlyKeyspace(tail.index);
+  const keyspace = configuration === undefined ? possiblyOnlyKeyspace(spans) : undefined;
   if (keyspace === undefined) return { marker, text };
   const partial = JSON.stringify({ ...marker, keyspace });
   return { marker: undefined, text: `${text}, or ${partial} if the archive was written with --keyspace` };
@@ -49,13 +50,4 @@ export async function archiveIdOf(store: Store): Promise<string | undefined> {
     }
   }
   return undefined;
-}
-
-/**
- * Releases up to 0.6.0 write no configuration. Their archive of a single keyspace may be partial, or may be
- * that of a cluster with no other keyspace.
- */
-function possiblyOnlyKeyspace({ configuration, spans }: ArchiveIndex): string | undefined {
-  const names = [...new Set(spans.map(({ keyspace }) => keyspace.name))];
-  return configuration === undefined && names.length === 1 ? names[0] : undefined;
 }

@@ -1,11 +1,11 @@
-import { defaultSlots, evenBoundaries, type Partition, slotOf } from "#proto";
+import { SlotCandidates } from "#legacy";
+import { evenBoundaries, type Partition } from "#proto";
 import { bytesOf } from "#proto/responses";
 import type { Timers } from "../base/environment.ts";
 import type { PartHead } from "../format/parts.ts";
 import { byteLength, isExpired, type JsonBytes, type Row } from "../format/rows.ts";
 
-const slotBitsMax = 16;
-const slotsMax = 2 ** slotBitsMax;
+const slotsMax = 2 ** 16;
 
 /** The parameters that a keyspace is created with. An absent one takes the cluster's default. */
 export interface Shape {
@@ -76,7 +76,7 @@ export class SavedKeyspace implements SourceKeyspace {
 
   addRow(row: Row, isSelected: boolean): void {
     if (isSelected) this.rows.add(row);
-    this.#slots?.addKey(row.key);
+    this.#slots?.addKey(bytesOf(row.key));
   }
 
   /**
@@ -103,49 +103,8 @@ export class SavedKeyspace implements SourceKeyspace {
     return even.every((boundary, i) => Buffer.from(boundary).toString("hex") === this.boundaries[i]);
   }
 
-  /**
-   * A few keys usually leave one candidate. Otherwise the most likely: even boundaries, then the nearest to
-   * the default.
-   */
   #inferredSlots(): number | undefined {
-    if (this.#slots === undefined || !this.#isComplete) return undefined;
-    const all = this.#slots.remaining;
-    const even = all.filter((slots) => this.#isEvenOver(slots));
-    const likely = even.length > 0 ? even : all;
-    return likely.find((slots) => slots >= defaultSlots(this.boundaries.length + 1)) ?? likely.at(-1);
-  }
-}
-
-/**
- * The slot counts that fit a hash keyspace's parts. A part lists the keys of its slots, sorted by slot and
- * then by key.
- */
-class SlotCandidates {
-  /** The slot counts that fit all keys so far, in ascending order. */
-  remaining: readonly number[] = Array.from({ length: slotBitsMax + 1 }, (_, i) => 2 ** i);
-  #endSlot = slotsMax;
-  #startSlot = 0;
-  #previous: { readonly hash: number; readonly key: Uint8Array } | undefined;
-
-  startPart({ start, end }: PartHead): void {
-    this.#startSlot = start === "" ? 0 : Number.parseInt(start, 16);
-    this.#endSlot = end === "" ? slotsMax : Number.parseInt(end, 16);
-    this.#previous = undefined;
-    this.remaining = this.remaining.filter((slots) => slots > this.#startSlot);
-  }
-
-  addKey(saved: JsonBytes): void {
-    if (this.remaining.length <= 1) return;
-    const key = bytesOf(saved);
-    const hash = slotOf(key, slotsMax);
-    const previous = this.#previous;
-    this.remaining = this.remaining.filter((slots) => {
-      const slot = hash % slots;
-      if (slot < this.#startSlot || slot >= this.#endSlot) return false;
-      return (
-        previous === undefined || (slot - (previous.hash % slots) || Buffer.compare(key, previous.key)) > 0
-      );
-    });
-    this.#previous = { hash, key };
+    if (!this.#isComplete) return undefined;
+    return this.#slots?.mostLikely(this.boundaries.length + 1, (slots) => this.#isEvenOver(slots));
   }
 }

@@ -37,7 +37,7 @@ const data: KeyedRows = {
   prefix: (keyspace) => dataKey(keyspace, noBytes),
   key: (key) => key,
 };
-/** Records of router sessions in the legacy format; see `dedup/sessions/legacy-rows.ts`. */
+/** Records of router sessions in the legacy format; see `legacy/session-rows.ts`. */
 const legacySessions: KeyedRows = {
   family: "meta",
   prefix: (keyspace) => keyspaceRow(metaTags.shardDedup, keyspace, noBytes),

@@ -1,3 +1,4 @@
+import { decodeLegacyApplied, decodeLegacyHardState } from "#legacy";
 import {
   ByteReader,
   ByteWriter,
@@ -67,9 +68,9 @@ export function readEntry(index: number, value: Uint8Array): Entry {
 }
 
 /**
- * Hard state and applied state are written with nearly every entry, so they use a fixed layout. Older
- * versions wrote MessagePack arrays, which never start with this format byte. The encoded values own their
- * memory, because those of an idle group stay in memory for a long time.
+ * Hard state and applied state are written with nearly every entry, so they use a fixed layout. The
+ * legacy MessagePack arrays never start with this format byte. The encoded values own their memory, because
+ * those of an idle group stay in memory for a long time.
  */
 const fixedFormat = 1;
 const writer = new ByteWriter();
@@ -85,12 +86,11 @@ export function hardStateValue(s: HardState): Uint8Array {
 
 export function readHardState(value: Uint8Array): HardState {
   const r = fixedReader(value, "hard state");
-  if (r !== undefined) return { term: r.u64(), vote: r.u64(), commit: r.u64() };
-  const f = FieldReader.of(value, "hard state");
-  return { term: f.integer(), vote: f.integer(), commit: f.integer() };
+  if (r === undefined) return decodeLegacyHardState(value);
+  return { term: r.u64(), vote: r.u64(), commit: r.u64() };
 }
 
-/** Returns a reader positioned after the format byte, or undefined for the older MessagePack format. */
+/** Returns a reader positioned after the format byte, or undefined for the legacy MessagePack format. */
 function fixedReader(value: Uint8Array, what: string): ByteReader | undefined {
   if (value[0] !== fixedFormat) return undefined;
   const r = new ByteReader(value, what);
@@ -141,8 +141,8 @@ export function appliedValue({ index, term, conf }: Applied): Uint8Array {
 export function readApplied(value: Uint8Array): Applied {
   const r = fixedReader(value, "applied state");
   if (r === undefined) {
-    const f = FieldReader.of(value, "applied state");
-    return { index: f.integer(), term: f.integer(), conf: readConf(f.any()) };
+    const applied = decodeLegacyApplied(value);
+    return { ...applied, conf: readConf(applied.conf) };
   }
   const index = r.u64();
   const term = r.u64();

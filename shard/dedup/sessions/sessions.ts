@@ -1,15 +1,17 @@
-import type { Attempt, GroupId, ShardDescriptor } from "#proto";
+import { decodeLegacySessionRow } from "#legacy";
+import { type Attempt, type GroupId, ProtocolError, type ShardDescriptor } from "#proto";
 import { pushed } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
 import { legacySessionsRange } from "../../store/owned-rows.ts";
 import { allRows } from "../../store/ranges.ts";
 import { type RowsCopy, routerSessionsRange } from "../../store/state-rows.ts";
-import type { Effect, RecordedWrite } from "./effect.ts";
-import { clearLegacyRows, readLegacyRow } from "./legacy-rows.ts";
-import { decodePage, encodePage, Page, pageRow, pageSequences } from "./page.ts";
+import { type Effect, effectOf, type RecordedWrite } from "./effect.ts";
+import { decodePage, encodePage, hashOfKey, Page, pageRow, pageSequences } from "./page.ts";
 
 /** An unacknowledged record is kept for 10 min after its deadline, in µs (R23, R24). */
 export const keepMicros = 600_000_000;
+/** Rows in the legacy format that are deleted with one batch of entries (R13). */
+const clearedRowsMax = 256;
 
 /** The writes of one router session to this shard. */
 interface RouterSession {
@@ -100,7 +102,7 @@ export class RouterSessionTable {
 
   /** Writes the pages that have changed since the last call. */
   checkpoint(tx: OverlayBatch, shard: ShardDescriptor): void {
-    if (this.#hasLegacyRows) this.#hasLegacyRows = clearLegacyRows(tx, legacySessionsRange(shard));
+    if (this.#hasLegacyRows) this.#clearLegacy(tx, shard);
     if (this.#dirty.length === 0) return;
     for (const page of this.#dirty) {
       page.isDirty = false;
@@ -143,10 +145,19 @@ export class RouterSessionTable {
 
   #loadLegacy(engine: Engine, shard: ShardDescriptor): void {
     for (const [row, value] of allRows(engine, legacySessionsRange(shard))) {
-      const { session, sequence, deadlineMicros, recorded } = readLegacyRow(row, value);
-      this.#store(this.#upsertSession(session, 0, deadlineMicros), sequence, recorded);
+      const old = decodeLegacySessionRow(row, value);
+      const effect = effectOf(old.kind, old.revision, noLegacyResponse);
+      const session = this.#upsertSession(old.session, 0, old.deadlineMicros);
+      this.#store(session, old.sequence, { effect, keyHash: hashOfKey(old.keyspace, old.key) });
       this.#hasLegacyRows = true;
     }
+  }
+
+  /** Deletes one slice of the rows that `#loadLegacy` has turned into pages. */
+  #clearLegacy(tx: OverlayBatch, shard: ShardDescriptor): void {
+    const { rows, finished } = tx.scan(legacySessionsRange(shard), { limit: clearedRowsMax });
+    for (let i = 0; i < rows.length; i += 2) tx.delete("meta", rows[i] as Uint8Array);
+    this.#hasLegacyRows = !finished;
   }
 
   #upsertSession(name: string, lowWatermark: number, latestMicros: number): RouterSession {
@@ -200,6 +211,10 @@ export class RouterSessionTable {
     page.isDirty = true;
     this.#dirty = pushed(this.#dirty, page);
   }
+}
+
+function noLegacyResponse(): never {
+  throw new ProtocolError("legacy session record: cannot hold a transaction");
 }
 
 function pageOf({ pages }: RouterSession, sequence: number): Page | undefined {
