@@ -95,6 +95,11 @@ describe.each(recorded)("release %s", (release) => {
       added.set(keyspace, `docs/~new ${revision} put`);
     }
     for (const watch of features.watches) {
+      // A plain token of a release before 0.9.0 has a first byte below 4, and so starts with "A".
+      if (watch.token.startsWith("A")) {
+        await expect(readChanges(kv, watch, 1)).rejects.toMatchObject({ code: "compacted" });
+        continue;
+      }
       const expected = [...watch.changes, added.get(watch.keyspace)];
       expect(await readChanges(kv, watch, expected.length), watch.keyspace).toEqual(expected);
     }

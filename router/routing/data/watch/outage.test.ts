@@ -1,6 +1,6 @@
 // @module-tag slow
 import { describe, expect, it } from "vitest";
-import { type Change, gates } from "#proto";
+import type { Change } from "#proto";
 import { type Random, seededRandom } from "#runtime";
 import { everything, TestWatcher, WatchFixture } from "../../testing/watch-fixture.ts";
 import { decodeToken, tokenCharsMax } from "./token.ts";
@@ -15,8 +15,8 @@ class Client {
   readonly fixture: WatchFixture;
   readonly connections: TestWatcher[];
 
-  constructor(boundaries: readonly string[], random = seededRandom(1), version: number = gates.layouts) {
-    this.fixture = new WatchFixture(random, boundaries, { clusterVersion: () => version });
+  constructor(boundaries: readonly string[], random = seededRandom(1)) {
+    this.fixture = new WatchFixture(random, boundaries);
     this.connections = [new TestWatcher(this.fixture, everything)];
     this.fixture.clock.advance(1_000);
   }
@@ -147,15 +147,6 @@ describe("R111: a plain watch", () => {
     client.reconnect();
     client.fixture.clock.advance(reportedMs);
     expect(client.delivered).toEqual(client.written);
-  });
-
-  it("reports all shards as behind if it cannot pass the unavailable one", () => {
-    const keys = keysOf(100);
-    const client = new Client(keys.slice(1), seededRandom(1), gates.layouts - 1);
-    client.setDown(true, keys[0]!);
-    client.putEach(keys.slice(1));
-    client.fixture.clock.advance(reportedMs);
-    expect([client.behind?.length, decodeToken(client.token)?.layout]).toEqual([100, undefined]);
   });
 
   it("ends once none of its shards has responded for a minute, because its node may be cut off", () => {

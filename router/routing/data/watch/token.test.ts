@@ -3,9 +3,10 @@ import { expect, it } from "vitest";
 import { originMin } from "../../core/routes/origin.ts";
 import { listedShardsMax } from "./position-tracker.ts";
 import { fingerprintBytes } from "./selection.ts";
-import { decodeToken, encodeToken, tokenCharsMax } from "./token.ts";
+import { decodeToken, encodeToken, isOutdatedToken, tokenCharsMax } from "./token.ts";
 
 const selection = new Uint8Array(fingerprintBytes).fill(7);
+const layout = { digest: 9, isDirect: true, heldBack: new Map<number, number>() };
 const floor = fc.maxSafeNat();
 const content = floor.chain((from) =>
   fc.record(
@@ -36,7 +37,7 @@ it("a token is at most 2 KiB and round-trips, except for the tail of a very long
   fc.assert(
     fc.property(content, (written) => {
       const { position, origin, iterator } = written;
-      const token = encodeToken(selection, written);
+      const token = encodeToken(selection, { ...written, layout });
       expect(token.length).toBeLessThanOrEqual(tokenCharsMax);
       expect(token).toMatch(/^[\w-]+$/);
       const read = decodeToken(token);
@@ -51,29 +52,27 @@ it("a token is at most 2 KiB and round-trips, except for the tail of a very long
   );
 });
 
-it("the format is that of cluster version 4, which reads the origin as the position of an unknown shard", () => {
+it("R11: a token has the bytes that release 0.10.0 writes", () => {
   const floor = 1_700_000_000_000_000;
   const shardPositions = new Map([
     [1, floor],
     [2, floor + 300],
   ]);
-  const recorded = "AQcHBwcHBwcHAEAeGCQKBgACAQACrAI";
-  expect(decodeToken(recorded)?.position).toEqual({ floor, shardPositions });
-  expect(encodeToken(selection, { position: { floor, shardPositions } })).toBe(recorded);
-  const asShard = { floor, shardPositions: new Map([[originMin, floor], ...shardPositions]) };
-  expect(encodeToken(selection, { position: { floor, shardPositions }, origin: originMin })).toBe(
-    encodeToken(selection, { position: asShard }),
-  );
+  const content = { position: { floor, shardPositions }, origin: originMin + 1, layout };
+  const recorded = "BwkAAAABAAEHBwcHBwcHBwBAHhgkCgYAA4GAgICAgIAIAAEAAqwC";
+  expect(encodeToken(selection, content)).toBe(recorded);
+  expect(decodeToken(recorded)).toMatchObject(content);
+  expect(isOutdatedToken(recorded)).toBe(false);
 });
 
 it("a malformed token is rejected, whatever it contains (R40)", () => {
-  const good = encodeToken(selection, { position: { floor: 5, shardPositions: new Map([[1, 9]]) } });
+  const good = encodeToken(selection, { position: { floor: 5, shardPositions: new Map([[1, 9]]) }, layout });
   expect([...(decodeToken(good)?.selection ?? [])]).toEqual([...selection]);
   for (const bad of ["", "x", "ü", `${good}=`, good.slice(0, -2), `${good}AA`, "A".repeat(tokenCharsMax + 1)])
     expect(decodeToken(bad), bad.slice(0, 40)).toBeUndefined();
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60, size: "max" }), (bytes) => {
-      const token = Buffer.concat([Buffer.of(1 + ((bytes[0] ?? 0) % 2)), selection, bytes]).toString(
+      const token = Buffer.concat([Buffer.of(7, 9, 0, 0, 0, 1, 0, 1 + ((bytes[0] ?? 0) % 2)), selection, bytes]).toString(
         "base64url",
       );
       const read = decodeToken(token);

@@ -7,18 +7,17 @@ import { fingerprintBytes } from "./selection.ts";
 
 export const tokenCharsMax = 2_048;
 const bytesMax = (tokenCharsMax / 4) * 3;
-/** Pairs of shard id and revision in a token. Builds of cluster version 4 reject a token that has more. */
+/** Pairs of shard id and revision in a token, including that of the origin. */
 const pairsMax = 64;
 
 /** The state from which a watch resumes. */
 export interface TokenContent {
   readonly position: WatchPosition;
-  /** See `originOf`. Absent in tokens issued by builds of cluster version 4. */
+  /** See `originOf`. Absent if the shard positions take all pairs. */
   readonly origin?: number | undefined;
   /** Progress through the initial state, while that is being delivered. */
   readonly iterator?: KeyPosition | undefined;
-  /** Absent below `gates.layouts`. */
-  readonly layout?: TokenLayout | undefined;
+  readonly layout: TokenLayout;
 }
 
 /** What lets a watch resume while some of its shards are unavailable (R111). */
@@ -47,32 +46,31 @@ function mixed(hash: number, value: number): number {
   return product ^ (product >>> 15);
 }
 
-/** The first byte of a token with a layout. Ordered watches use 5 and 6. */
-const layoutFormat = 7;
-const formats = { changes: 1, initial: 2 } as const;
-/** Added to the format if the position has a `lastLog`. Builds of cluster version 4 reject such a token. */
+/** The first byte of a token. Ordered watches use 5 and 6. */
+const plainFormat = 7;
+/** The first bytes from 1 to this one belong to tokens without a layout, which no longer resume. */
+const outdatedFormatMax = 4;
+const phases = { changes: 1, initial: 2 } as const;
+/** Added to the phase if the position has a `lastLog`. */
 const withLastLog = 2;
 
 /**
- * Encodes a token: the format byte, the selection's fingerprint, the low watermark, and the shard positions
- * and `lastLog` as varints. The initial format adds the range index and the next key. A very long key is
- * truncated to fit (see `mayBeTruncated`).
+ * Encodes a token: the format byte, the layout, the phase, the selection's fingerprint, the low watermark,
+ * and the shard positions and `lastLog` as varints. The initial phase adds the range index and the next key.
+ * A very long key is truncated to fit (see `mayBeTruncated`).
  *
- * A layout precedes all that: its format byte, its digest, `isDirect`, and the held-back positions.
- *
- * The origin is written as the position of a shard that does not exist. Builds of cluster version 4 skip it,
- * so they can resume from the token. A watch resumed from one of their tokens may briefly need all pairs, and
- * then omits the origin.
+ * The origin is written as the position of a shard that does not exist.
  */
 export function encodeToken(
   selection: Uint8Array,
   { position, origin, iterator, layout }: TokenContent,
 ): string {
-  if (layout !== undefined) writeLayout(layout);
+  writer.u8(plainFormat);
+  writeLayout(layout);
   const { floor, shardPositions, lastLog } = position;
   const hasOrigin = origin !== undefined && shardPositions.size < pairsMax;
-  const format = iterator === undefined ? formats.changes : formats.initial;
-  writer.u8(lastLog === undefined ? format : format + withLastLog);
+  const phase = iterator === undefined ? phases.changes : phases.initial;
+  writer.u8(lastLog === undefined ? phase : phase + withLastLog);
   writer.bytes(selection);
   writer.u64(floor);
   writer.u8(shardPositions.size + (hasOrigin ? 1 : 0));
@@ -89,7 +87,6 @@ export function encodeToken(
 }
 
 function writeLayout({ digest, isDirect, heldBack }: TokenLayout): void {
-  writer.u8(layoutFormat);
   writer.u32(digest);
   writer.u8(isDirect ? 1 : 0);
   writer.u8(heldBack.size);
@@ -129,6 +126,11 @@ export function mayBeTruncated(token: string): boolean {
   return token.length === tokenCharsMax;
 }
 
+export function isOutdatedToken(token: string): boolean {
+  const format = decodeWith((bytes) => bytes.u8(), token) ?? 0;
+  return format >= 1 && format <= outdatedFormatMax;
+}
+
 export interface DecodedToken extends TokenContent {
   /** The fingerprint of the selection that the token was issued for. */
   readonly selection: Uint8Array;
@@ -151,11 +153,11 @@ export function decodeWith<T>(read: (bytes: ByteReader) => T | undefined, token:
 }
 
 function read(bytes: ByteReader): DecodedToken | undefined {
-  let first = bytes.u8();
-  const layout = first === layoutFormat ? { layout: readLayout(bytes) } : undefined;
-  if (layout !== undefined) first = bytes.u8();
-  const format = first > formats.initial ? first - withLastLog : first;
-  if (format !== formats.changes && format !== formats.initial) return undefined;
+  if (bytes.u8() !== plainFormat) return undefined;
+  const layout = readLayout(bytes);
+  const marked = bytes.u8();
+  const phase = marked > phases.initial ? marked - withLastLog : marked;
+  if (phase !== phases.changes && phase !== phases.initial) return undefined;
   const selection = bytes.bytes(fingerprintBytes);
   const floor = bytes.u64();
   const count = bytes.u8();
@@ -166,9 +168,9 @@ function read(bytes: ByteReader): DecodedToken | undefined {
   if (!isExact || shardPositions.size < count) return undefined;
   const origin = [...shardPositions.keys()].find((shard) => shard >= originMin);
   if (origin !== undefined) shardPositions.delete(origin);
-  const position = { floor, shardPositions, ...(format === first ? {} : { lastLog: readNumber(bytes) }) };
-  const content = { selection, position, origin, ...layout };
-  if (format === formats.changes) return bytes.remaining === 0 ? content : undefined;
+  const position = { floor, shardPositions, ...(phase === marked ? {} : { lastLog: readNumber(bytes) }) };
+  const content = { selection, position, origin, layout };
+  if (phase === phases.changes) return bytes.remaining === 0 ? content : undefined;
   return { ...content, iterator: { range: bytes.u8(), next: bytes.bytes(bytes.remaining) } };
 }
 

@@ -176,10 +176,10 @@ describe("a token of another history (R27, R43)", () => {
     return client.received.at(-1)?.token ?? "";
   }
 
-  /** The token as a build of cluster version 4 issues it. */
+  /** The token as a watch issues it while its shard positions take all pairs. */
   function withoutOrigin(token: string): string {
-    const { selection, position } = decodeToken(token) ?? expect.unreachable();
-    return encodeToken(selection, { position });
+    const content = decodeToken(token) ?? expect.unreachable();
+    return encodeToken(content.selection, { ...content, origin: undefined });
   }
 
   function resume(b: WatchFixture, token: string, ranges = everything): string | undefined {
@@ -218,11 +218,15 @@ describe("a token of another history (R27, R43)", () => {
     expect(resume(b, token)).toBe("compacted");
   });
 
-  it("without an origin is compacted once one of its shards has been merged", () => {
+  it("resumes after one of its shards has been merged", () => {
     const b = new WatchFixture(seededRandom(1), ["m"]);
     const token = issue(b);
     b.mergeAt("m", true, true);
-    expect([resume(b, token), resume(b, withoutOrigin(token))]).toEqual(["resumed", "compacted"]);
+    expect([resume(b, token), resume(b, withoutOrigin(token))]).toEqual(["resumed", "resumed"]);
+  });
+
+  it("of a release before 0.9.0 is compacted", () => {
+    expect(resume(new WatchFixture(seededRandom(1)), "AQcHBwcHBwcHAEAeGCQKBgACAQACrAI")).toBe("compacted");
   });
 
   it("is compacted if shards that adopt no log have merged the parent of its keys", () => {
@@ -239,11 +243,12 @@ describe("a token of another history (R27, R43)", () => {
 
   it("without an origin resumes with all of its 64 shards named", () => {
     const b = new WatchFixture(seededRandom(1), many.slice(0, 63));
-    const { selection } = decodeToken(issue(b)) ?? expect.unreachable();
+    const { selection, layout } = decodeToken(issue(b)) ?? expect.unreachable();
     for (const key of many) b.put(key);
     const shardPositions = new Map([...b.shards].map(([id, { clock }]) => [id, clock]));
     const token = encodeToken(selection, {
       position: { floor: Math.min(...shardPositions.values()), shardPositions },
+      layout,
     });
     for (const key of many) b.put(key);
     const client = new TestWatcher(b, everything, token);

@@ -1,4 +1,4 @@
-import { type Change, type GroupId, hasFeature, progressEveryMs, type ShardDescriptor } from "#proto";
+import { type Change, type GroupId, progressEveryMs, type ShardDescriptor } from "#proto";
 import { invariant } from "#runtime";
 import {
   BaseWatch,
@@ -15,6 +15,9 @@ import { KeyIterator } from "./key-iterator.ts";
 import { listedShardsMax, PositionTracker, sharesShard, type WatchPosition } from "./position-tracker.ts";
 import { ShardCursor } from "./shard-cursor.ts";
 import { digestOf, encodeToken, type TokenContent, type TokenLayout } from "./token.ts";
+
+/** Where a watch resumes: at a token, or after one revision on all shards, which needs no layout. */
+export type WatchStart = Pick<TokenContent, "position"> & Partial<TokenContent>;
 
 /** If a token cannot list all shards, clocks are bumped before its low watermark is this old, in µs. */
 const floorAgeMax = 30_000_000;
@@ -36,7 +39,7 @@ type OpenState = { readonly kind: "open"; floor: number; isProgressDue: boolean 
 
 /** A watch that delivers single changes, in order for each key (R27). */
 export class Watch extends BaseWatch {
-  readonly #spec: WatchSpec<TokenContent>;
+  readonly #spec: WatchSpec<WatchStart>;
   readonly #tracker: PositionTracker;
   readonly #heldBack = new HeldBack();
   /** When the watch fails unless it has opened, in monotonic ms. */
@@ -47,7 +50,7 @@ export class Watch extends BaseWatch {
   /** An event is waiting for other shards' revisions to advance. */
   #isBlocked = false;
 
-  constructor(scope: WatchScope, spec: WatchSpec<TokenContent>, listener: WatchListener) {
+  constructor(scope: WatchScope, spec: WatchSpec<WatchStart>, listener: WatchListener) {
     super(scope, spec, listener);
     const { selection, from, initial } = spec;
     this.#spec = spec;
@@ -160,7 +163,7 @@ export class Watch extends BaseWatch {
     const canHold = (cursor: ShardCursor): boolean =>
       isOnlyCursor(cursor, this.cursors) && this.#tracker.isPastLastLog(cursor);
     if (behind.length === 0 || behind.length === tracked.length || heldCount > heldBackMax) return false;
-    if (!hasFeature(this.context.clusterVersion(), "layouts") || !behind.every(canHold)) return false;
+    if (!behind.every(canHold)) return false;
     this.savePosition();
     for (const cursor of behind) this.#heldBack.add(cursor);
     return true;
@@ -191,9 +194,6 @@ export class Watch extends BaseWatch {
 
   /** The routes are at least as new as the token, so its shard positions can place the cursors. */
   #restartFromToken(): void {
-    // In a token of cluster version 4, the target's position may be past the merge while the source's is not.
-    if (this.#spec.from?.origin === undefined && this.#listedShards().includes(undefined))
-      return this.fail("compacted", "a shard of the token was merged");
     this.#state = { kind: "opening" };
     this.restartCursors();
   }
@@ -275,9 +275,7 @@ export class Watch extends BaseWatch {
     for (const cursor of this.cursors) cursor.discard();
   }
 
-  #layoutOf(position: WatchPosition): TokenLayout | undefined {
-    // A token with held-back shards proves the version, which this router may not have learned yet.
-    if (!hasFeature(this.context.clusterVersion(), "layouts") && this.#heldBack.isEmpty) return undefined;
+  #layoutOf(position: WatchPosition): TokenLayout {
     return {
       digest: digestOf(this.cursors),
       isDirect: this.#tracker.isDirect(this.#tracked, position),

@@ -7,8 +7,8 @@ import { ClockBumps } from "./ordered/clock-bumps.ts";
 import { type OrderedSpec, OrderedWatch } from "./ordered/ordered-watch.ts";
 import { decodeOrderedToken, endOfTime, type OrderedPosition } from "./ordered/position.ts";
 import { Selection } from "./selection.ts";
-import { type DecodedToken, decodeToken, mayBeTruncated, type TokenContent } from "./token.ts";
-import { Watch } from "./watch.ts";
+import { type DecodedToken, decodeToken, isOutdatedToken, mayBeTruncated } from "./token.ts";
+import { Watch, type WatchStart } from "./watch.ts";
 import { WatchedKeyspace } from "./watched-keyspace.ts";
 
 /**
@@ -50,6 +50,10 @@ const badToken: Rejection = {
 const otherHistory: Rejection = {
   code: "compacted",
   detail: "the token was issued before a recovery, by another cluster, or for a keyspace that was deleted",
+};
+const outdatedToken: Rejection = {
+  code: "compacted",
+  detail: "the token was issued by a release before 0.9.0",
 };
 const truncatedKey: Rejection = {
   code: "compacted",
@@ -101,6 +105,7 @@ export class Watches {
     const scope = { context: this.#context, routes, closed };
     let watch: BaseWatch;
     if (ordered === undefined) {
+      if (token !== undefined && isOutdatedToken(token)) return outdatedToken;
       const from =
         token === undefined ? positionAfter(after) : this.#check(decodeToken(token), descriptor, selection);
       if (from !== undefined && "code" in from) return from;
@@ -165,6 +170,6 @@ export class Watches {
   }
 }
 
-function positionAfter(revision: number | undefined): TokenContent | undefined {
+function positionAfter(revision: number | undefined): WatchStart | undefined {
   return revision === undefined ? undefined : { position: { floor: revision, shardPositions: new Map() } };
 }
