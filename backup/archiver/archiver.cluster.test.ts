@@ -564,18 +564,18 @@ describe("an archiver's health (R94)", () => {
     ]);
   });
 
-  it("archives a cluster that takes no reports, says so once, and reports after its upgrade", async () => {
+  it("archives a cluster that takes no reports, says so once, and reports once it takes them", async () => {
     const fixture = new Fixture();
-    fixture.cluster.isOld = true;
+    fixture.cluster.rejectsReports = true;
     const { archiver } = fixture.start({ keyspace: "default" });
     expect(archiver.status.problem).toContain("no time is restorable");
     await fixture.run(60_000);
     expect(archiver.status).toMatchObject({ problem: undefined, reportedMicros: 0, errors: { cluster: 0 } });
     expect(fixture.logged.filter((line) => line.startsWith("warning"))).toEqual([
       expect.stringContaining("partial archive: it holds only keyspace default"),
-      expect.stringMatching(/cannot report .* needs cluster version 7/),
+      expect.stringMatching(/cannot report .* unavailable/),
     ]);
-    fixture.cluster.isOld = false;
+    fixture.cluster.rejectsReports = false;
     await fixture.run(11_000);
     expect(fixture.cluster.reports.at(-1)).toMatchObject({ keyspace: "default", damaged: false });
   });

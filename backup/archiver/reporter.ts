@@ -1,7 +1,7 @@
-import { type ApiType, archiveLimits, archiveReportEveryMs, gates, reportText } from "#proto";
+import { type ApiType, archiveLimits, archiveReportEveryMs, reportText } from "#proto";
 import { type Coverage, gapsOf, rangesOf, type TimeRange } from "../archive/archive-index.ts";
 import type { Timers } from "../base/environment.ts";
-import { BackupError, hasCode } from "../base/errors.ts";
+import { BackupError } from "../base/errors.ts";
 import type { Source } from "./source.ts";
 
 export type Report = ApiType<"ArchiveReport">;
@@ -20,7 +20,7 @@ export interface ReporterParts {
 
 /**
  * Tells the cluster the state of the archive (R94). It runs beside the appender, and no failure of it stops
- * the backup: the cluster may be of a release without such records.
+ * the backup.
  */
 export class Reporter {
   /** When the cluster last recorded a report, in µs since 1970; 0 if it has not. */
@@ -82,13 +82,10 @@ export class Reporter {
       if (request !== undefined) onBaseRequest(request);
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
-      const isOld = hasCode(error, "no_such_route") || hasCode(error, "blocked");
-      const failure = isOld ? "version" : error.kind;
-      if (failure === this.#failure) return;
-      this.#failure = failure;
-      const why = isOld ? `that needs cluster version ${gates.archives}` : error.message;
+      if (error.kind === this.#failure) return;
+      this.#failure = error.kind;
       log(
-        `warning: cannot report to the cluster, so its status and alerts do not cover this archive: ${why}`,
+        `warning: cannot report to the cluster, so its status and alerts do not cover this archive: ${error.message}`,
       );
     }
   }

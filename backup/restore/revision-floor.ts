@@ -79,8 +79,8 @@ export class RevisionFloor {
   }
 
   /**
-   * Like `raise`, but a rejection is left to `warnOnce`: a restore works with a `write` token, in a cluster
-   * of an earlier release, and at any error of the clock.
+   * Like `raise`, but a rejection is left to `warnOnce`: a restore works with a `write` token, and at any
+   * error of the clock.
    */
   async raiseIfAllowed(keyspaces: readonly string[]): Promise<void> {
     if (this.#obstacle !== undefined) return;
@@ -104,13 +104,13 @@ export class RevisionFloor {
     const what = `${this.#behindText}, and its revisions cannot be raised: ${this.#obstacle}`;
     const risk =
       "new revisions are below the source's, so a later restore with --merge may revert new writes";
-    const fix = "correct the clocks of its hosts, or use an admin token and a cluster of this release";
+    const fix = "correct the clocks of its hosts, or use an admin token";
     log(`warning: ${what}\n  ${risk}\n  ${fix}`);
   }
 
   /**
    * Reads the cluster's clock. A proxy may replace the `Date` header, so the header is used only if the token
-   * or the release cannot read the standby status.
+   * cannot read the standby status.
    */
   async #clusterMicros(): Promise<number> {
     const { cluster } = this.#context;

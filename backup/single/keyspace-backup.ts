@@ -168,8 +168,9 @@ export class KeyspaceBackup {
  * @throws BackupError
  */
 function checkSameHistory(previous: PartHead, next: PartHead): void {
+  // A resumed backup may have parts of a release that recorded no origin.
   const { origin = next.origin, partition } = previous;
-  if (partition === next.partition && origin === (next.origin ?? origin)) return;
+  if (partition === next.partition && origin === next.origin) return;
   throw new BackupError(
     "failed",
     `keyspace ${next.keyspace} was recovered or re-created after this backup started, or this is another cluster: start a new backup, in an empty directory`,

@@ -1,12 +1,9 @@
-import { type ApiType, gates, reportText, standbyContactEveryMs, standbySilentMs } from "#proto";
+import { type ApiType, reportText, standbyContactEveryMs, standbySilentMs } from "#proto";
 import type { Archive } from "../archive/reader.ts";
 import { sendJson } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
-import { BackupError, hasCode } from "../base/errors.ts";
+import { BackupError } from "../base/errors.ts";
 import { standbyPath } from "./state.ts";
-
-/** A standby of an earlier version is tried again this rarely, in case it has been upgraded. */
-const unsupportedPauseMs = 30_000;
 
 /** A poll that reached the end of the archive, with the time at which it began. */
 interface Poll {
@@ -26,7 +23,6 @@ export class Contact {
   readonly #location: string;
   #seen: Poll | undefined;
   #state: "idle" | "running" | "closed" = "idle";
-  #isUnsupported = false;
   #cancel = (): void => {};
 
   constructor(context: Environment, replayerId: string, location: string) {
@@ -61,25 +57,18 @@ export class Contact {
   async #run(): Promise<void> {
     if (this.#seen !== undefined) await this.#send(this.#seen);
     if (this.#state === "closed") return;
-    const pauseMs = this.#isUnsupported ? unsupportedPauseMs : standbyContactEveryMs;
-    this.#cancel = this.#context.clock.after(pauseMs, () => void this.#run());
+    this.#cancel = this.#context.clock.after(standbyContactEveryMs, () => void this.#run());
   }
 
   async #send(poll: Poll): Promise<void> {
-    const { cluster, log } = this.#context;
     try {
-      await sendJson(cluster, "PUT", `${standbyPath}/contact`, {
+      await sendJson(this.#context.cluster, "PUT", `${standbyPath}/contact`, {
         follower: this.#replayerId,
         archive: this.#report(poll),
       });
-      this.#isUnsupported = false;
     } catch (error) {
-      // The replay meets any other failure of the cluster too, and reports it.
+      // The replay meets a failure of the cluster too, and reports it.
       if (!(error instanceof BackupError)) throw error;
-      const isUnsupported = hasCode(error, "no_such_route") || hasCode(error, "blocked");
-      if (isUnsupported && !this.#isUnsupported)
-        log(`warning: below cluster version ${gates.archives} the standby cannot show the archive's end`);
-      this.#isUnsupported ||= isUnsupported;
     }
   }
 

@@ -2,25 +2,18 @@
  * The requests for a cluster's standby state, and its description.
  * @module
  */
-import { type ApiType, gates } from "#proto";
+import type { ApiType } from "#proto";
 import { formatTime } from "#proto/times";
 import type { Cluster } from "../base/cluster.ts";
-import { BackupError, ClusterError } from "../base/errors.ts";
 
 export type Status = ApiType<"Standby">;
 export type Position = ApiType<"StandbyPosition">;
 
 export const standbyPath = "/v1/admin/standby";
 
-/** @throws BackupError, also if the server is of a release without standbys */
+/** @throws BackupError */
 export async function fetchStatus(cluster: Cluster): Promise<Status> {
-  try {
-    return (await cluster.open().json({ method: "GET", path: standbyPath })) as Status;
-  } catch (error) {
-    if (!(error instanceof ClusterError) || error.problem.code !== "no_such_route") throw error;
-    const advice = "upgrade every node and router first";
-    throw new BackupError("failed", `a standby needs cluster version ${gates.standby}: ${advice}`);
-  }
+  return (await cluster.open().json({ method: "GET", path: standbyPath })) as Status;
 }
 
 export function describeStatus(status: Status): string {

@@ -39,8 +39,8 @@ export class ModelCluster implements Source {
   /** Progress events without a transaction. Each costs every idle shard of its keyspace a log entry. */
   idleProgress = 0;
   readonly reports: ApiType<"ArchiveReport">[] = [];
-  /** Whether it is of a release without records of archives. */
-  isOld = false;
+  /** Whether placement rejects the reports of archivers. */
+  rejectsReports = false;
   baseRequest: number | undefined;
   readonly #states: { readonly micros: number; readonly state: State }[] = [];
   readonly #keyspaces = new Map<string, ModelKeyspace>();
@@ -135,7 +135,7 @@ export class ModelCluster implements Source {
 
   async report(report: ApiType<"ArchiveReport">): Promise<ApiType<"ArchiveReceipt">> {
     await this.#request();
-    if (this.isOld) throw failure("no_such_route");
+    if (this.rejectsReports) throw failure("unavailable");
     this.reports.push(report);
     if (report.base_served === this.baseRequest) this.baseRequest = undefined;
     return { id: "model", ...(this.baseRequest === undefined ? {} : { base_request: this.baseRequest }) };
@@ -235,6 +235,6 @@ export class ModelCluster implements Source {
   }
 }
 
-function failure(code: "unavailable" | "compacted" | "no_such_keyspace" | "no_such_route"): ClusterError {
+function failure(code: "unavailable" | "compacted" | "no_such_keyspace"): ClusterError {
   return new ClusterError("unavailable", code, { code });
 }

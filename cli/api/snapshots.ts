@@ -59,9 +59,11 @@ async function openForBackup(
   const { io, values } = context;
   const endMs = io.nowMs() + values.get(timeout, Number.POSITIVE_INFINITY);
   const api = openApi(context);
+  // The places that are reserved for backups take only whole keyspaces.
+  const request = { ...scope, ttl: `${keptTtlMs}ms`, backup: (scope.prefix ?? "") === "" };
   for (let tries = 0; ; tries++) {
     try {
-      return await openInAnyPlace(api, { ...scope, ttl: `${keptTtlMs}ms` });
+      return (await openSnapshot(api, request)).id;
     } catch (error) {
       const pauseMs = openPausesMs[tries];
       if (pauseMs === undefined || !isTransient(error) || io.nowMs() + pauseMs >= endMs) throw error;
@@ -69,19 +71,6 @@ async function openForBackup(
       io.err(`kvorum: ${error.message}; retrying\n`);
       await io.sleep(pauseMs);
     }
-  }
-}
-
-/** Requests a place for backups only if no other is free, because an older node rejects the field. */
-async function openInAnyPlace(api: Api, scope: object): Promise<string> {
-  try {
-    return (await openSnapshot(api, scope)).id;
-  } catch (full) {
-    if (!hasCode(full, "conflict")) throw full;
-    const opened = await openSnapshot(api, { ...scope, backup: true }).catch((error: unknown) => {
-      throw hasCode(error, "bad_parameter") ? full : error;
-    });
-    return opened.id;
   }
 }
 

@@ -323,7 +323,7 @@ export function durationSetting(named: Valued): Setting<number> {
 }
 
 /**
- * Rewrites a typed duration as one number and one unit, which requests and earlier builds need.
+ * Rewrites a typed duration as one number and one unit, which requests need.
  * @returns undefined if the text is no duration
  */
 export function plainDuration(text: string): string | undefined {

@@ -15,7 +15,6 @@ import {
   textOf,
 } from "#client/internal";
 import type { ApiType } from "#proto";
-import { hasFeature } from "#proto/gates";
 import { withoutInternal } from "../logic/conditions.ts";
 import { compareNames } from "../logic/format.ts";
 import { HistoryError } from "./history-error.ts";
@@ -47,15 +46,6 @@ const historyTimeoutMs = 30_000;
 interface HistoryCursor {
   readonly parts: ChangePart<ApiType<"Version">>[];
   earliest: number;
-}
-
-export function hasListings({ cluster }: Status): boolean {
-  return hasFeature(cluster.version, "dashboardListings");
-}
-
-/** Whether placement can omit routine events. */
-export function hasRoutineEvents({ cluster }: Status): boolean {
-  return hasFeature(cluster.version, "routineEvents");
 }
 
 /**
@@ -114,15 +104,8 @@ export class Api {
     return this.#json("/v1/activity", { after, node });
   }
 
-  /** Sends only the parameters that every placement leader of the cluster's version can read. */
-  async events(
-    status: Status,
-    query: { since: number; last: number; routine: boolean },
-  ): Promise<readonly ClusterEvent[]> {
-    const last = hasListings(status) ? query.last : undefined;
-    const routine = hasRoutineEvents(status) ? query.routine : undefined;
-    return (await this.#json<{ items: ClusterEvent[] }>("/v1/admin/events", { ...query, last, routine }))
-      .items;
+  async events(query: { since: number; last: number; routine: boolean }): Promise<readonly ClusterEvent[]> {
+    return (await this.#json<{ items: ClusterEvent[] }>("/v1/admin/events", query)).items;
   }
 
   slowRequests(): Promise<SlowRequests> {

@@ -19,9 +19,6 @@ it("permissions come from all grants, and the role of one does not apply to the 
     false,
     false,
   ]);
-  // A server of an earlier release reports no list of grants.
-  expect(allowed({ level: "admin" })).toContain("changesCluster");
-  expect(allowed({ level: "read", keyspace: "users" })).toEqual(["readsKeys"]);
 });
 
 it("the key browser stays within a grant", () => {

@@ -21,13 +21,11 @@ export function isRestrictable(role: Grant["role"]): boolean {
   return role !== "metrics" && role !== "backup";
 }
 
-type Granted = Pick<Access, "level" | "keyspace" | "prefix" | "grants">;
+type Granted = Pick<Access, "grants">;
 
-/** The grants with at least this role. A server of cluster version 5 reports only `level` and its scope. */
-export function grantsOf({ level, grants, ...scope }: Granted, least: Grant["role"]): readonly Grant[] {
-  return (grants ?? [{ ...scope, role: level }]).filter(
-    ({ role }) => roles.indexOf(role) >= roles.indexOf(least),
-  );
+/** The grants with at least this role. */
+export function grantsOf({ grants = [] }: Granted, least: Grant["role"]): readonly Grant[] {
+  return grants.filter(({ role }) => roles.indexOf(role) >= roles.indexOf(least));
 }
 
 export function permissionsOf(access: Granted): Permissions {

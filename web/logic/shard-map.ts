@@ -50,19 +50,6 @@ export function fromShardMap(map: ShardMap): MapShard[] {
   }));
 }
 
-/** For a cluster that is too old for the compact listing. */
-export function fromListing(shards: readonly Shard[]): MapShard[] {
-  return shards
-    .map((shard) => ({
-      ...shard,
-      health: shard.condition === "changing" ? "healthy" : shard.health,
-      bytes: shard.bytes ?? 0,
-      reads: shard.reads_per_s ?? 0,
-      writes: shard.writes_per_s ?? 0,
-    }))
-    .sort((a, b) => (a.start < b.start ? -1 : 1));
-}
-
 export function isUnhealthy({ health }: MapShard): boolean {
   return health !== "healthy";
 }

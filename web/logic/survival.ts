@@ -1,4 +1,4 @@
-/** What the overview says about the loss of a host or zone. An earlier release reports nothing. @module */
+/** What the overview says about the loss of a host or zone. @module */
 import type { Cluster } from "../api/types.ts";
 import { capital } from "./format.ts";
 

@@ -129,15 +129,7 @@ function Facts({ node, atMs }: { readonly node: ClusterNode; readonly atMs: numb
 }
 
 function NodeCharts({ name }: { readonly name: string }) {
-  const activity = useActivity(name);
-  const { samples = [] } = activity.data ?? {};
-  const isOlder = samples.length > 0 && samples.every(({ resources }) => resources === undefined);
-  return (
-    <>
-      <Charts specs={specs} activity={activity} />
-      {isOlder && <p class="note">The build of {name} is too old to report its resources.</p>}
-    </>
-  );
+  return <Charts specs={specs} activity={useActivity(name)} />;
 }
 
 function Replicas({ name }: { readonly name: string }) {

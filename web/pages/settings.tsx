@@ -95,7 +95,7 @@ function Meaning({ text }: { readonly text: string }) {
   return <>{text.split("`").map((part, i) => (i % 2 === 0 ? part : <code key={part}>{part}</code>))}</>;
 }
 
-/** How a number of replicas would reduce fault tolerance. An earlier release rejects the dry run. */
+/** How a number of replicas would reduce fault tolerance. */
 function Warnings({ name, value }: Pick<Setting, "name" | "value">) {
   const { api } = useDashboard();
   const preview = usePoll(`${name} ${value}`, () =>

@@ -5,7 +5,6 @@ import { Notice } from "./basics.tsx";
 
 interface EmptyNodesProps {
   readonly title: string;
-  /** An earlier release reports none. */
   readonly groups: Cluster["empty_nodes"];
   /** What splits shards, if this page has its own name for that. */
   readonly advice?: string;

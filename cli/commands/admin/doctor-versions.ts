@@ -75,7 +75,7 @@ function natsFinding(needsAdvice: NeedsAdvice): Finding {
   }
 }
 
-/** One finding for each version in use. An earlier release reports none, and gets no verdict. */
+/** One finding for each version in use. */
 export function serverVersionFindings(scrapes: readonly Scrape[]): Finding[] {
   return [node, nats].flatMap(({ name, sample, advisedMin, advice }) => {
     const hostsByVersion = new Map<string, readonly string[]>();

@@ -38,7 +38,7 @@ it.each([false, true])("doctor advises merges of empty shards unless merge_empty
   expect((await kvorum("doctor")).out.includes("keyspace log has 20 empty shards")).toBe(!isOn);
 });
 
-it("a change of the replica count warns first, and is made although a server has no dry run", async () => {
+it("a change of the replica count warns first, and is not made if its dry run is rejected", async () => {
   let preview = ok({ warnings: ["risky"] });
   fixture.respond = ({ url }) => (url.includes("dry_run") ? preview : ok({ replicas: 1 }));
   const out = "replicas  1\n";
@@ -46,7 +46,7 @@ it("a change of the replica count warns first, and is made although a server has
   for (const change of ["config set replicas=1", "shards move 1 --from n1 --to n4"])
     expect((await kvorum(`${change} --dry-run`)).out).toBe("warning: risky\nnothing was changed\n");
   preview = problem(400, "bad_parameter");
-  expect(await kvorum("config set replicas=1")).toMatchObject({ out, err: "" });
+  expect(await kvorum("config set replicas=1")).toMatchObject({ code: 1, out: "" });
 });
 
 it("a rebalance sends split only on request, and offers a plan that only splits", async () => {

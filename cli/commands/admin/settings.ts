@@ -34,20 +34,12 @@ const set: Action = {
     if ("dry_run" in changes) throw new UsageError("config set: dry_run is no setting; use --dry-run");
     const preview = (): Promise<object> => openAdmin(context).changeSettings({ ...changes, dry_run: true });
     if (context.values.get(dryRun, false)) return printPreview(context, await preview());
-    if ("replicas" in changes || "placement_replicas" in changes)
-      warn(context, await preview().catch(ignoreRejection));
+    if ("replicas" in changes || "placement_replicas" in changes) warn(context, await preview());
     const after = await openAdmin(context).changeSettings(changes);
     const changed = Object.keys(changes).map((name) => [name, after[name]] as const);
     return print(context, after, () => facts(changed));
   },
 };
-
-/** An earlier release rejects a dry run. Any other rejection is repeated for the change itself. */
-function ignoreRejection(error: unknown): object {
-  const rejections: readonly number[] = [exitCodes.failed, exitCodes.usage];
-  if (error instanceof CommandError && rejections.includes(error.exitCode)) return {};
-  throw error;
-}
 
 /**
  * `split_bytes=64MiB`, `down_after_ms=30s`, `merge_enabled=true`.

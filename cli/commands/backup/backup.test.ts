@@ -164,8 +164,8 @@ describe("kvorum backup", () => {
     expect(await fixture.kvorum(["backup", folder])).toMatchObject({ code: 0, err: "" });
   });
 
-  it("waits for a place at an older node, and reports the limit in the end", async () => {
-    opening((isForBackup) => (isForBackup ? problem(400, "bad_parameter") : problem(409, "conflict")));
+  it("waits for a place, and reports the limit in the end", async () => {
+    opening(() => problem(409, "conflict"));
     const failed = await fixture.kvorum(["backup", folder]);
     expect(failed).toMatchObject({
       code: 1,
@@ -266,7 +266,6 @@ describe("kvorum backup", () => {
     { change: "another origin", before: { origin: 1 }, after: { origin: 2 }, code: 1 },
     { change: "another partition", before: {}, after: { partition: "hash" }, code: 1 },
     { change: "an upgrade", before: {}, after: { origin: 2 }, code: 0 },
-    { change: "an older node", before: { origin: 1 }, after: {}, code: 0 },
   ])("joins parts of one history only (R43): $change", async ({ before, after, code }) => {
     const about = { keyspace: "default", partition: "range" };
     const parts: Readonly<Record<string, string>> = {

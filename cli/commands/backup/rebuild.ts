@@ -37,7 +37,6 @@ export const open: Run = async (context) => {
     const advice = "repeat kvorum rebuild, or accept the incomplete data with --force";
     throw new CommandError(exitCodes.failed, `the rebuild from ${source} has not finished\n  ${advice}`);
   }
-  // A server of an earlier release has no such route, and is never closed.
   if (closed === true) await openCluster(environmentOf(context).cluster, force ? { force } : {});
   const what = closed === true ? "is open to clients" : "was open already";
   return print(context, { closed: false }, () => `cluster ${cluster} ${what}\n`);

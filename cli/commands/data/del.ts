@@ -95,7 +95,7 @@ async function undoNotice(context: Context, keyPrefix: string, action: string): 
     if (!(error instanceof RequestError)) throw error;
     // The action has made no change yet.
     if (error.problem.code === "not_found") return notice;
-    return ["compacted", "conflict", "no_such_route"].includes(error.problem.code ?? "")
+    return ["compacted", "conflict"].includes(error.problem.code ?? "")
       ? noHistoryNotice
       : "This cannot be undone unless the keyspace keeps key history.\n";
   }

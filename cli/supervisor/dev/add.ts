@@ -25,8 +25,7 @@ export interface AddedNode {
  */
 export async function addDevNode(directory: string): Promise<AddedNode> {
   const { nodes, httpPort } = readRunningMarker(directory);
-  if (httpPort === undefined)
-    throw new DevFailure("the dev cluster is still starting, or runs an older build: wait, or restart it");
+  if (httpPort === undefined) throw new DevFailure("the dev cluster is still starting: wait, or restart it");
   if (nodes >= devNodesMax) throw new DevFailure(`a dev cluster can start at most ${devNodesMax} nodes`);
   const name = `n${nodes + 1}`;
   const port = httpPort + nodes;

@@ -122,7 +122,7 @@ export function NodeTable({
   );
 }
 
-/** Shown only if the cluster has cold nodes. An older placement leader reports no tiers. */
+/** Shown only if the cluster has cold nodes. */
 export function Tiers({ cluster: { tiers } }: { readonly cluster: Cluster }) {
   if (tiers === undefined || tiers.cold.nodes === 0) return null;
   const items = (["hot", "warm", "cold"] as const).map((name) => {

@@ -1,5 +1,4 @@
 import { useState } from "preact/hooks";
-import { hasRoutineEvents } from "../../api/api.ts";
 import type { Activity, ClusterEvent, Status } from "../../api/types.ts";
 import { archiveProblems } from "../../logic/archives.ts";
 import { conditionsOf, unhealthyOf } from "../../logic/conditions.ts";
@@ -50,7 +49,7 @@ function Overview({
     ["notable", "Without routine moves"],
     ["all", "All"],
   ] as const;
-  const filter = status !== undefined && hasRoutineEvents(status) && (
+  const filter = status !== undefined && (
     <Segments label="Events" value={shown} options={options} onChange={setShown} />
   );
   return (
@@ -88,7 +87,7 @@ function useEvents(status: Status | undefined, routine: boolean): Polled<readonl
     status && `events ${routine}`,
     async (old = []) => {
       const query = { since: old.at(-1)?.id ?? 0, last: eventsKept, routine };
-      return [...old, ...(status === undefined ? [] : await api.events(status, query))].slice(-eventsKept);
+      return [...old, ...(await api.events(query))].slice(-eventsKept);
     },
     () => pauseMsFor(status, 2),
   );

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import { KvorumError } from "#client";
-import { type Api, hasListings } from "../../api/api.ts";
+import type { Api } from "../../api/api.ts";
 import type { Plan, Status } from "../../api/types.ts";
 import { bytes, capital, count, errorText, percent, plural, time } from "../../logic/format.ts";
 import {
@@ -74,8 +74,7 @@ function canRun(kind: PlanKind, { steps, splits = [], blockers }: Plan): boolean
 export function Preview({ kind, node = "", status, onApplied }: PreviewProps) {
   const { api } = useDashboard();
   const subject = { kind, node: kind === "rebalance" ? "" : node };
-  const isTooOld = kind === "drain" && !hasListings(status);
-  const isChosen = (kind === "rebalance" || node !== "") && !isTooOld;
+  const isChosen = kind === "rebalance" || node !== "";
   const [split, setSplit] = useState(false);
   const preview = usePoll(isChosen ? `${kind} ${split} ${premisesOf(status)}` : undefined, async () => ({
     plan: await requestPlan(api, subject, split),
@@ -114,10 +113,7 @@ export function Preview({ kind, node = "", status, onApplied }: PreviewProps) {
         note={plan && <Badge tone="neutral">preview of {time(atMs)}</Badge>}
         controls={controls}
       >
-        {isTooOld && (
-          <Empty>Previewing a drain needs cluster version 5. Until then, use kvorum nodes drain.</Empty>
-        )}
-        {!isChosen && !isTooOld && (
+        {!isChosen && (
           <Empty>Choose a node to see what would happen. Nothing changes until you apply the plan.</Empty>
         )}
         {isChosen && (

@@ -24,8 +24,7 @@ interface MapProps {
   readonly moves: ReadonlyMap<number, Operation>;
   readonly keyspace: Keyspace;
   readonly status: Status;
-  /** Undefined if the cluster is too old to keep one. */
-  readonly history: Polled<readonly HeatRow[]> | undefined;
+  readonly history: Polled<readonly HeatRow[]>;
 }
 
 const legend = [
@@ -63,7 +62,7 @@ export function ShardMapCard({ shards, moves, keyspace, status, history }: MapPr
     },
     [shards, moves, columns, nodes, width, rowHeight],
   );
-  const heat = useHeat(history?.data ?? noRows, shards, columns, measure);
+  const heat = useHeat(history.data ?? noRows, shards, columns, measure);
   const drawHeat = useCallback(
     (context: CanvasRenderingContext2D) => paintHeat(context, width, heat.bands, heat.peak),
     [heat, width],
@@ -126,7 +125,6 @@ export function ShardMapCard({ shards, moves, keyspace, status, history }: MapPr
 }
 
 function whyNoHeat(history: MapProps["history"]): string {
-  if (history === undefined) return "The heat map needs cluster version 5: upgrade every node.";
   return history.error === undefined
     ? "Waiting for the first sample of the load…"
     : `Could not load this: ${errorText(history.error)}.`;

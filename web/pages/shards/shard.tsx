@@ -1,4 +1,3 @@
-import { hasListings } from "../../api/api.ts";
 import type { Keyspace, Shard, Why } from "../../api/types.ts";
 import { bytes, capital, count, names, percent, rate, time, words } from "../../logic/format.ts";
 import { rangeText } from "../../logic/keys.ts";
@@ -7,7 +6,7 @@ import { shardScrubText } from "../../logic/scrub.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { pauseMsFor } from "../../state/use-cluster.ts";
 import { usePoll } from "../../state/use-poll.ts";
-import { Badge, Card, Empty, Loaded, Notice, PageHead, Stats } from "../../ui/basics.tsx";
+import { Badge, Card, Loaded, Notice, PageHead, Stats } from "../../ui/basics.tsx";
 import { EventList } from "../../ui/event-list.tsx";
 import { type Column, Table } from "../../ui/table.tsx";
 import { HealthBadge, toneOfReplica } from "./shard-table.tsx";
@@ -32,7 +31,6 @@ export function ShardPage({
 }) {
   const { api, cluster } = useDashboard();
   const status = cluster.data?.status;
-  const canExplain = status === undefined || hasListings(status);
   const seldom = (): number => pauseMsFor(status, 4);
   const shard = usePoll(
     "shard",
@@ -42,7 +40,7 @@ export function ShardPage({
   // A change of membership or leader is what adds decisions and events.
   const state =
     shard.data && `${shard.data.epoch.version} ${shard.data.epoch.conf_version} ${shard.data.term}`;
-  const why = usePoll(canExplain ? state : undefined, () => api.poll.explainShard(id), seldom);
+  const why = usePoll(state, () => api.poll.explainShard(id), seldom);
   const events = usePoll(`events ${state}`, () => api.poll.listShardEvents(id), seldom);
   const operation = status?.running.find((one) => one.id === shard.data?.operation);
   const title = (
@@ -71,11 +69,7 @@ export function ShardPage({
             <Facts shard={found} keyspace={keyspaces.find(({ name }) => name === found.keyspace)} />
             <div class="halves">
               <Card title="Why it is here">
-                {canExplain ? (
-                  <Loaded from={why}>{(reasons) => <Reasons why={reasons} />}</Loaded>
-                ) : (
-                  <Empty>This needs cluster version 5. Until then, use kvorum why KEY.</Empty>
-                )}
+                <Loaded from={why}>{(reasons) => <Reasons why={reasons} />}</Loaded>
               </Card>
               <Card title="Replicas">
                 <Table

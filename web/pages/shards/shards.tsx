@@ -1,11 +1,10 @@
 import { useState } from "preact/hooks";
-import { hasListings } from "../../api/api.ts";
 import type { Keyspace, Status } from "../../api/types.ts";
 import { conditionsOf, unhealthyOf } from "../../logic/conditions.ts";
 import { count, plural } from "../../logic/format.ts";
 import { appendHistory, type HeatRow } from "../../logic/heat.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
-import { fromListing, fromShardMap, isUnhealthy, type MapShard, movesOf } from "../../logic/shard-map.ts";
+import { fromShardMap, isUnhealthy, movesOf } from "../../logic/shard-map.ts";
 import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
@@ -53,19 +52,17 @@ interface KeyspaceShardsProps {
 function KeyspaceShards({ keyspace, all, status, node }: KeyspaceShardsProps) {
   const { api, cluster } = useDashboard();
   const { name } = keyspace;
-  const isCurrent = hasListings(status);
-  const list = async (): Promise<MapShard[]> =>
-    isCurrent
-      ? fromShardMap(await api.poll.getShardMap({ keyspace: name }))
-      : fromListing(await api.poll.listShards({ keyspace: name }));
   const map = usePoll(
     name,
     // The moves in `status` are of another moment, and would not match the replicas.
     async () => {
-      const [shards, running] = await Promise.all([list(), api.poll.listOperations({ state: "running" })]);
-      return { shards, moves: movesOf(running) };
+      const [listed, running] = await Promise.all([
+        api.poll.getShardMap({ keyspace: name }),
+        api.poll.listOperations({ state: "running" }),
+      ]);
+      return { shards: fromShardMap(listed), moves: movesOf(running) };
     },
-    () => pauseMsFor(status, isCurrent ? 1 : 4),
+    () => pauseMsFor(status),
   );
   // The verdict at the top and the map are separate polls, so a change in one updates the other at once.
   const { user, internal } = conditionsOf(status.cluster);
@@ -73,7 +70,7 @@ function KeyspaceShards({ keyspace, all, status, node }: KeyspaceShardsProps) {
   useRefresh(map, Math.sign(unhealthyOf(user)));
   useRefresh(cluster, Math.sign(unhealthy));
   const history = usePoll<readonly HeatRow[]>(
-    isCurrent ? name : undefined,
+    name,
     async (rows = []) =>
       appendHistory(rows, await api.poll.getLoadHistory({ keyspace: name, after: rows.at(-1)?.atMs ?? 0 })),
     () => historyPauseMs,
@@ -126,7 +123,7 @@ function KeyspaceShards({ keyspace, all, status, node }: KeyspaceShardsProps) {
               moves={moves}
               keyspace={keyspace}
               status={status}
-              history={isCurrent ? history : undefined}
+              history={history}
             />
             <ShardTable shards={shards} moves={moves} keyspace={keyspace} nodes={status.nodes} node={node} />
           </>
