@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { encodeFrames, multiplexType } from "#client/shared";
 import { parseTokenFile, type TokenRule } from "#router/http";
 import { httpFixtures, rawRequest } from "#router/http/fixture";
-import { legacyService } from "./legacy/service.ts";
+import { legacyService } from "./http-stores/service.ts";
 
 const createFixture = httpFixtures(onTestFinished);
 const tokens = parseTokenFile("named ada:write@default\nplain write") as TokenRule[];

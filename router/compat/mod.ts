@@ -4,7 +4,7 @@
  * @module
  */
 export { ConsulService } from "./consul/service.ts";
-export { legacyService } from "./legacy/service.ts";
+export { legacyService } from "./http-stores/service.ts";
 export { allCommands as redisCommands, RedisConnectionState } from "./redis/connection-state.ts";
 export { Cursors } from "./redis/cursors.ts";
 export { Databases } from "./redis/databases.ts";
