@@ -7,6 +7,7 @@
 export { parseAgoMs, parseDuration, parseTypedDurationMs } from "./arguments/duration-grammar.ts";
 export { type Backoff, backoffMs } from "./base/backoff.ts";
 export { ReadSpreader, saturatedMsMax } from "./base/read-spreader.ts";
+export { type RecordedPage, recount } from "./keys/recount.ts";
 export { UndoRun } from "./keys/undo-run.ts";
 export {
   acknowledgedBytesMin,

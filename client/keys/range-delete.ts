@@ -8,6 +8,7 @@ import { pageLimit } from "../requests/scan.ts";
 import { callJson } from "../requests/space.ts";
 import { type HttpResponse, jsonOf } from "../requests/transport/http.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
+import { type RecordedPage, recount } from "./recount.ts";
 
 interface Page {
   readonly deleted: number;
@@ -15,13 +16,6 @@ interface Page {
   /** Present in a keyspace with key history. */
   readonly action?: string;
   readonly since?: number;
-}
-
-interface HistoryPage {
-  readonly items: readonly { readonly time: number }[];
-  readonly cursor: string | null;
-  readonly earliest: number;
-  readonly complete?: true;
 }
 
 export interface Deleted {
@@ -82,26 +76,23 @@ export async function deletePages(
   }
   if (!isInDoubt) return { deleted };
   if (last.action !== undefined && (since !== undefined || options.action === undefined)) {
-    // The key history also has the deletes of lost responses (R138).
     const path = request.path.replace("/scan?", "/history?");
-    const selection = { action, since, type: "delete", order: "key", values: false, limit: pageLimit };
-    const tookMicros = (caller.seams.nowMs() - startMs) * 1_000;
-    let recorded = 0;
-    let latest = 0;
-    let earliest = -Infinity;
-    let page: HistoryPage | undefined;
     try {
-      do {
-        const query = { ...selection, cursor: page?.cursor ?? undefined };
-        page = await retryPage(caller, options, page !== undefined, () =>
-          callJson<HistoryPage>(caller, { method: "GET", path, query }, call()),
+      const recorded = await recount(caller.seams.nowMs() - startMs, (cursor) => {
+        const query = {
+          action,
+          since,
+          type: "delete",
+          order: "key",
+          values: false,
+          limit: pageLimit,
+          cursor,
+        };
+        return retryPage(caller, options, cursor !== undefined, () =>
+          callJson<RecordedPage>(caller, { method: "GET", path, query }, call()),
         );
-        recorded += page.items.length;
-        latest = Math.max(latest, ...page.items.map(({ time }) => time));
-        if (!page.complete) earliest = Math.max(earliest, page.earliest);
-      } while (page.cursor);
-      // No delete precedes another by more than the call took, so a window that starts earlier has them all.
-      if (recorded >= deleted && earliest < latest - tookMicros) return { deleted: recorded };
+      });
+      if (recorded >= deleted) return { deleted: recorded };
     } catch {
       // The range is deleted, and only its count is uncertain.
     }
