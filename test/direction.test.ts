@@ -90,7 +90,14 @@ const modules: Readonly<Record<string, Module>> = {
 /** Every module may import these two. They import no other module. */
 const open = ["runtime", "proto"];
 /** The only files of the product that import `#legacy`, so that a reader finds every use of an old format. */
-const legacyCallers = ["backup/archive/lost-marker.ts", "backup/restore/saved-keyspace.ts", "raft/host/log/rows.ts", "shard/dedup/sessions/sessions.ts", "node/identity/identity.ts", "shard/apply/entry.ts"];
+const legacyCallers = [
+  "backup/archive/lost-marker.ts",
+  "backup/restore/saved-keyspace.ts",
+  "raft/host/log/rows.ts",
+  "shard/dedup/sessions/sessions.ts",
+  "node/identity/identity.ts",
+  "shard/apply/entry.ts",
+];
 /** These may import `#client/shared`, although they may not import the client. */
 const sharingWithClient = ["transport", "placement", "router/routing", "router/http", "backup"];
 const testPackages = ["vitest", "fast-check", "vite", "zod", "valibot", "croner"];

@@ -72,9 +72,11 @@ it("a malformed token is rejected, whatever it contains (R40)", () => {
     expect(decodeToken(bad), bad.slice(0, 40)).toBeUndefined();
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60, size: "max" }), (bytes) => {
-      const token = Buffer.concat([Buffer.of(7, 9, 0, 0, 0, 1, 0, 1 + ((bytes[0] ?? 0) % 2)), selection, bytes]).toString(
-        "base64url",
-      );
+      const token = Buffer.concat([
+        Buffer.of(7, 9, 0, 0, 0, 1, 0, 1 + ((bytes[0] ?? 0) % 2)),
+        selection,
+        bytes,
+      ]).toString("base64url");
       const read = decodeToken(token);
       for (const [shard, revision] of read?.position.shardPositions ?? []) {
         expect(shard).toBeGreaterThan(0);
