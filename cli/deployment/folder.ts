@@ -138,15 +138,12 @@ export function readAuthority(dir: string, keyName: string): KeyedCertificate {
 }
 
 /**
- * Replaces the scripts that differ from this build's, because older ones reject a second authority and record
- * no deployment. Each stays as NAME.old, in case the operator has edited it.
+ * Replaces the scripts that differ from this build's, because a script fits only the build that has written
+ * it. Each stays as NAME.old, in case the operator has edited it.
  */
-export function scriptUpdates(
-  dir: string,
-  { hosts }: Cluster,
-): { readonly files: Files; readonly note: string } {
+export function scriptUpdates(dir: string): { readonly files: Files; readonly note: string } {
   const files: Record<string, File> = {};
-  for (const path of ["deploy.sh", ...hosts.map((host) => `${host.path}/install.sh`)]) {
+  for (const path of ["deploy.sh", ...hostNames(dir).map((host) => `hosts/${host}/install.sh`)]) {
     const text = path === "deploy.sh" ? deployScript : installScript;
     const saved = exists(join(dir, path)) ? readFileSync(join(dir, path), "utf8") : undefined;
     if (saved === text) continue;
@@ -163,9 +160,8 @@ export function scriptUpdates(
  * @throws Error that names the missing or invalid file, and quotes no secret
  */
 export function readCluster(dir: string): Cluster {
-  const hosts = readdirSync(join(dir, "hosts"), { withFileTypes: true })
-    .filter((entry) => !entry.isFile() && !entry.name.startsWith("."))
-    .map(({ name }) => readHost(join(dir, "hosts", name), name))
+  const hosts = hostNames(dir)
+    .map((name) => readHost(join(dir, "hosts", name), name))
     .sort((a, b) => a.nodeId - b.nodeId);
   const [first] = hosts;
   if (first === undefined) throw new Error(`${join(dir, "hosts")} has no host`);
@@ -185,6 +181,12 @@ export function readCluster(dir: string): Cluster {
     ),
     hosts,
   };
+}
+
+function hostNames(dir: string): string[] {
+  return readdirSync(join(dir, "hosts"), { withFileTypes: true })
+    .filter((entry) => !entry.isFile() && !entry.name.startsWith("."))
+    .map(({ name }) => name);
 }
 
 interface SavedHost extends KnownHost {

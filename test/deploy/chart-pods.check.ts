@@ -5,10 +5,11 @@
 import { X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { afterEach, expect, it } from "vitest";
+import { supportedClusterVersion } from "#proto";
 import { testScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
 import { buildRelease } from "../upgrade/release-build.ts";
-import { charts, release } from "./control-plane.ts";
+import { charts, upgraded } from "./control-plane.ts";
 import { Kubelet, type KubeletOptions, type LivePod } from "./kubelet.ts";
 import { dataOf, parseManifests } from "./pods.ts";
 import { tool } from "./tools.ts";
@@ -63,10 +64,10 @@ async function untilSettled(count: number): Promise<void> {
 }
 
 it(
-  "a released cluster is upgraded one pod at a time, and renews its secrets without a restart",
+  "a cluster of the previous release is upgraded one pod at a time, and renews its secrets without a restart",
   async () => {
-    await start({ zones: "abc", builds: { released: buildRelease(release) } });
-    await install(charts.released, "image.tag=released,tls.enabled=true,nats.replicaCount=2");
+    await start({ zones: "abc", builds: { released: buildRelease(upgraded.previous) } });
+    await install(charts.previous, "image.tag=released,tls.enabled=true,nats.replicaCount=2");
     await untilSettled(3);
     await sh("kvorum put a kept");
 
@@ -75,7 +76,7 @@ it(
     await upgrade("image.tag=current");
     await until(
       "the controller waits",
-      () => logOf("controller").includes("db-kvorum-1 is up and draining"),
+      () => logOf("controller").includes("db-kvorum-1 is draining"),
       slowly,
     );
     expect(kubelet.stops).toEqual([]);
@@ -88,12 +89,11 @@ it(
     expect(kubelet.stops).toEqual(order);
     expect(await sh("kvorum get a")).toContain("kept");
 
-    // This revision has the strategy that the controller has replaced since.
     await kubelet.plane.helm("rollback", "db", "2");
 
-    // The released chart kept no authority, so this renewal replaces that too.
+    // This renewal replaces the authority too.
     const before = dataOf(await kubelet.plane.files(), "Secret", "db-kvorum-auth");
-    await kubelet.plane.call("DELETE", "secrets/db-kvorum-tls");
+    for (const name of ["tls", "ca"]) await kubelet.plane.call("DELETE", `secrets/db-kvorum-${name}`);
     await upgrade("image.tag=current");
     const files = await kubelet.plane.files();
     const tokens = dataOf(files, "Secret", "db-kvorum-auth");
@@ -130,6 +130,36 @@ it(
     await until("a write succeeds", () => sh("kvorum put b kept"), slowly);
     await untilSettled(3);
     expect(kubelet.stops).toEqual(order);
+  },
+  timeoutMs,
+);
+
+it(
+  "R141: an older cluster is upgraded by restarting all nodes at once, also after one was restarted alone",
+  async () => {
+    await start({ zones: "abc", builds: { old: buildRelease(upgraded.old) } });
+    // The stand-in for the kubelet ignores a grace period.
+    await install(charts.old, "image.tag=old,nats.replicaCount=1,safeToStopWaitSeconds=1");
+    await untilSettled(3);
+    await sh("kvorum put a kept");
+
+    await expect(upgrade("image.tag=current")).rejects.toThrow("too old for an upgrade pod by pod");
+    await upgrade("image.tag=current,acceptDowntime=true");
+    const advised = () => /delete pod -l (\S+)/.exec(logOf("controller"))?.[1];
+    const selector = await until("the controller names the procedure", advised, slowly);
+    expect(kubelet.stops).toEqual([]);
+
+    await kubelet.plane.call("DELETE", "pods/db-kvorum-2");
+    const isAwaiting = () => /stop all nodes.*waiting for db-kvorum-[01], db-kvorum-[01]/.test(logOf("2"));
+    await until("the new node names the others", isAwaiting, slowly);
+    await sh("kvorum put b kept");
+    expect(kubelet.stops).toHaveLength(1);
+
+    await kubelet.plane.call("DELETE", `pods?labelSelector=${encodeURIComponent(selector)}`);
+    await untilSettled(3);
+    expect(await admin("cluster")).toMatchObject({ version: supportedClusterVersion });
+    expect(await sh("kvorum get a; kvorum get b")).toMatch(/kept\s*kept/);
+    await upgrade("acceptDowntime=false");
   },
   timeoutMs,
 );

@@ -1,6 +1,7 @@
 /** Applies installs and upgrades of the chart to a Kubernetes API server. No pod runs. @module */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { afterEach, beforeAll, expect, it } from "vitest";
+import { previousClusterVersion } from "#proto";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
 import { ControlPlane, charts } from "./control-plane.ts";
@@ -30,59 +31,51 @@ const templates = async (): Promise<unknown> =>
     ({ spec }) => spec.template,
   );
 
+const setVersion = (version: string) =>
+  plane.call("PATCH", "statefulsets/db-kvorum", {
+    metadata: { annotations: { "kvorum/cluster-version": version } },
+  });
+
 it.each(["true", "false"])(
-  "an upgrade of the released chart keeps its secrets (server-side apply: %s)",
+  "an upgrade of the previous chart keeps its secrets, also after a timeout (server-side apply: %s)",
   async (isServerSide) => {
-    await install("tls.enabled=true", charts.released, `--server-side=${isServerSide}`);
+    await install("tls.enabled=true", charts.previous, `--server-side=${isServerSide}`);
+    await setVersion(`${previousClusterVersion}`);
     const before = [await secret("auth"), await secret("tls")];
-    await expect(upgrade("replicaCount=1")).rejects.toThrow("3 nodes cannot become 1");
-    await expect(upgrade("auth.existingSecret=db-kvorum-auth")).rejects.toThrow(
-      "would delete the generated Secret",
-    );
+    await expect(upgrade("tls.enabled=false")).rejects.toThrow("tls.enabled");
+    await expect(upgrade("image.tag=wrong", "--wait", "--timeout=1s")).rejects.toThrow("deadline exceeded");
     await upgrade("image.tag=next");
     expect([await secret("auth"), await secret("tls")]).toEqual(before);
     expect(await plane.list("statefulsets")).toMatchObject(
-      Array(2).fill({ spec: { updateStrategy: { rollingUpdate: { partition: 3 } } } }),
+      Array(2).fill({ spec: { updateStrategy: { type: "OnDelete" } } }),
     );
-    await expect(upgrade("hosts={10.0.0.9}")).rejects.toThrow("its authority's key was not kept");
-
-    // The metrics token follows once the controller has seen that every node can read it.
-    const annotations = { "kvorum/cluster-version": "6" };
-    await plane.call("PATCH", "statefulsets/db-kvorum", { metadata: { annotations } });
-    await upgrade("image.tag=next");
-    expect(grantsOf(await plane.files())).toBe("admin write read metrics:metrics");
-    await upgrade("auth.namedTokens=true");
-    expect(grantsOf(await plane.files())).toBe("admin:admin write:write read:read metrics:metrics");
-    await upgrade("auth.namedTokens=false");
-    expect(await secret("auth")).toEqual(before[0]);
   },
 );
 
-it.each(["true", "false"])(
-  "an upgrade that has timed out can be repeated before the controller runs (server-side apply: %s)",
-  async (isServerSide) => {
-    await install("shards=4", charts.released, `--server-side=${isServerSide}`);
-    await expect(upgrade("image.tag=wrong", "--wait", "--timeout=1s")).rejects.toThrow("deadline exceeded");
-    await upgrade("image.tag=next");
-    const updateStrategy =
-      isServerSide === "true" ? { type: "OnDelete" } : { rollingUpdate: { partition: 3 } };
-    expect(await plane.list("statefulsets")).toMatchObject(Array(2).fill({ spec: { updateStrategy } }));
-  },
-);
+it("R141: a cluster older than the previous release is upgraded only with downtime", async () => {
+  await install("shards=4", charts.old);
+  await setVersion(`${previousClusterVersion - 1}`);
+  const before = await templates();
+  await expect(upgrade("image.tag=next")).rejects.toThrow(
+    "set acceptDowntime=true, and then delete all pods",
+  );
+  expect(await templates()).toEqual(before);
+  await upgrade("image.tag=next,acceptDowntime=true");
+});
 
-it("an upgrade does not conflict with the controller, which changes the strategy after Helm's lookup", async () => {
-  await install("shards=4", charts.released);
+it("the first chart is upgraded after its StatefulSets are deleted, and keeps its secrets", async () => {
+  await install("tls.enabled=true", charts.first);
+  const before = [await secret("auth"), await secret("tls")];
+  await plane.call("DELETE", "statefulsets");
   await upgrade("image.tag=next");
-  const { manifest } = JSON.parse(await upgrade("image.tag=last", "--dry-run=server", "--output=json"));
-  for (const name of ["db-kvorum", "db-kvorum-nats"]) {
-    const path = `statefulsets/${name}?fieldManager=`;
-    const updateStrategy = { type: "OnDelete", rollingUpdate: null };
-    await plane.call("PATCH", `${path}kvorum-strategy`, { spec: { updateStrategy } });
-    const rendered = find(parseManifests(manifest), "StatefulSet", name);
-    expect(await plane.call("PATCH", `${path}helm&dryRun=All`, rendered, "apply-patch+yaml")).toMatchObject({
-      spec: { updateStrategy: { type: "OnDelete" } },
-    });
-  }
+  expect(await secret("tls")).toEqual(before[1]);
+  expect(grantsOf(await plane.files())).toBe("admin write read metrics:metrics");
+  await expect(upgrade("replicaCount=1")).rejects.toThrow("3 nodes cannot become 1");
+  await expect(upgrade("hosts={10.0.0.9}")).rejects.toThrow("its authority's key was not kept");
+  await upgrade("auth.namedTokens=true");
+  expect(grantsOf(await plane.files())).toBe("admin:admin write:write read:read metrics:metrics");
+  await upgrade("auth.namedTokens=false");
+  expect(await secret("auth")).toEqual(before[0]);
 });
 
 it("all options are accepted under the restricted Pod Security Standard, and scaling up changes no pod", async () => {
@@ -117,7 +110,7 @@ it("a new release has TLS, and every kind of upgrade keeps what a release has", 
   await plane.helm("uninstall", "db");
   await plane.call("DELETE", "secrets");
 
-  await install("shards=4", charts.released);
+  await install("shards=4", charts.previous);
   await upgrade("image.tag=next");
   await reset();
   await upgrade("image.tag=last");
@@ -130,11 +123,7 @@ it("a new release has TLS, and every kind of upgrade keeps what a release has", 
 });
 
 it("the backup of an upgraded release gets its token once every node knows the role", async () => {
-  const setVersion = (version: string) =>
-    plane.call("PATCH", "statefulsets/db-kvorum", {
-      metadata: { annotations: { "kvorum/cluster-version": version } },
-    });
-  await install("shards=4", charts.released);
+  await install("shards=4", charts.previous);
   await setVersion("10");
   const backup = "backup.destination=s3://backups,backup.existingSecret=s3,backup.role=read";
   expect(await upgrade(backup)).toContain("cannot save stored tokens yet");

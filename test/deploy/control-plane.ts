@@ -6,6 +6,7 @@ import { generateKeyPairSync } from "node:crypto";
 import { mkdirSync, readFileSync } from "node:fs";
 import { request } from "node:https";
 import { join } from "node:path";
+import { deployedRelease, releases } from "../releases/list.ts";
 import { root } from "../support/launcher/root.ts";
 import type { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
@@ -13,10 +14,20 @@ import { Machine, type Network } from "./machine.ts";
 import type { Manifest, PodSpec } from "./pods.ts";
 import { requireTools, tool } from "./tools.ts";
 
-/** The release whose chart and image the checks upgrade. */
-export const release = "8f93904";
+/** The releases whose charts and images the checks upgrade. The first chart has no controller. */
+export const upgraded: Readonly<Record<"previous" | "old" | "first", string>> = {
+  previous: releases.at(-1)!,
+  old: deployedRelease,
+  first: "8f93904",
+};
+const chartOf = (release: string): string => `/shared/${release}/deploy/helm/kvorum`;
 /** The charts' folders on the control plane's machine. */
-export const charts = { current: "/shared/current", released: "/shared/deploy/helm/kvorum" };
+export const charts: Readonly<Record<"current" | keyof typeof upgraded, string>> = {
+  current: "/shared/current",
+  previous: chartOf(upgraded.previous),
+  old: chartOf(upgraded.old),
+  first: chartOf(upgraded.first),
+};
 
 const programs = ["etcd", "kube-apiserver", "kube-controller-manager", "helm"] as const;
 const controllers =
@@ -61,14 +72,18 @@ export class ControlPlane {
   /** @param network - its first name must be `control` */
   static async start(scope: Scope, network: Network): Promise<ControlPlane> {
     requireTools(...programs, "git");
-    const copies: Record<string, string> = {};
+    // A Job finds its libraries where the image has them.
+    const copies: Record<string, string> = { "/opt/kvorum": root };
     for (const name of programs)
       copies[`/${name}`] = (await tool(["sh", "-c", `dirname "$(realpath "$(command -v ${name})")"`])).trim();
     const shared = scope.folder();
     mkdirSync(join(shared, "current"));
     await tool(["cp", "-rL", `${root}/deploy/helm/kvorum/.`, join(shared, "current")]);
-    await tool(["git", "archive", "--output", join(shared, "release.tar"), release, "deploy"]);
-    await tool(["tar", "-xf", join(shared, "release.tar"), "-C", shared]);
+    for (const release of Object.values(upgraded)) {
+      const archive = join(shared, "release.tar");
+      await tool(["git", "archive", "--output", archive, `--prefix=${release}/`, release, "deploy"]);
+      await tool(["tar", "-xf", archive, "-C", shared]);
+    }
     const machine = await Machine.start(scope, { name: "control", copies, mounts: { "/shared": shared } });
     await network.connect(machine);
     const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });

@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { parse } from "yaml";
+import { previousClusterVersion } from "#proto";
 import { root } from "../support/launcher/root.ts";
 
 const read = (path: string): string => readFileSync(join(root, path), "utf8");
@@ -22,6 +23,11 @@ it.each([
   expect(flags.length).toBeGreaterThan(0);
   const reference = read("docs/reference/cli.md");
   expect(flags.filter((flag) => !new RegExp(`^\\| \`--${flag}[ \`]`, "m").test(reference))).toEqual([]);
+});
+
+it("R141: the chart knows the cluster version from which it can upgrade pod by pod", () => {
+  const definition = `define "kvorum.previousVersion" -}}\n${previousClusterVersion}\n`;
+  expect(read("deploy/helm/kvorum/templates/_helpers.tpl")).toContain(definition);
 });
 
 it("the Compose file and the chart leave a new cluster's layout and history to the nodes", () => {

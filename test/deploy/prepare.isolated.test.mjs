@@ -15,7 +15,6 @@ const newWorld = () => ({
   nodes: [0, 1, 2, 3, 4].map((ordinal) => nodeAt(ordinal)),
   /** @type {Record<string, string>} */
   marks: {},
-  strategy: "RollingUpdate",
   /** Runs before each call of the admin API. */
   before: (/** @type {string} */ _path) => {},
 });
@@ -26,7 +25,7 @@ beforeEach(() => {
 
 /**
  * @param {string} _method @param {string} _group @param {string} path
- * @param {{ metadata?: { annotations: object }, spec?: { updateStrategy: { type: string } } }} [patch]
+ * @param {{ metadata?: { annotations: object } }} [patch]
  */
 function kubernetes(_method, _group, path, patch) {
   // The claims have no labels, as after a restore.
@@ -38,10 +37,8 @@ function kubernetes(_method, _group, path, patch) {
     return { items: path.includes("labelSelector") ? [] : claims };
   const marks = Object.entries({ ...world.marks, ...patch?.metadata?.annotations });
   world.marks = Object.fromEntries(marks.filter(([, value]) => value !== null));
-  world.strategy = patch?.spec?.updateStrategy.type ?? world.strategy;
   const spec = {
     replicas: 5,
-    updateStrategy: { type: world.strategy },
     template: { spec: { containers: [] } },
   };
   return { metadata: { name: "db", annotations: world.marks }, spec };
@@ -91,7 +88,7 @@ it("a scale-down also empties a node that joins meanwhile", async () => {
   };
   expect(await hook(3)).toContain("prepared");
   expect(withReplicas()).toEqual(["db-0", "db-1", "db-2"]);
-  expect([world.marks["kvorum/empty-from"], world.strategy]).toEqual(["3", "OnDelete"]);
+  expect(world.marks["kvorum/empty-from"]).toBe("3");
 });
 
 it("an abandoned scale-down takes its nodes back at the second attempt, if the first fails", async () => {
@@ -129,7 +126,7 @@ it("a scale-down is rejected while the cluster does not respond, also if the cla
   expect(world.marks).not.toHaveProperty(["kvorum/empty-from"]);
 });
 
-it("a rejected change leaves a release of the earlier chart its rolling updates", async () => {
+it("a scale-down to fewer nodes than replicas is rejected", async () => {
   expect(await hook(2)).toContain("but 2 nodes would stay");
-  expect(world.strategy).toBe("RollingUpdate");
+  expect(withReplicas()).toHaveLength(5);
 });

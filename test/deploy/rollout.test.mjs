@@ -11,7 +11,7 @@ const nowMs = 1_000_000;
  * @returns {import("../../deploy/helm/kvorum/files/scripts/rollout.mjs").Group}
  */
 function groupOf(name, letters) {
-  const metadata = { name, uid: "", resourceVersion: "", generation: 1 };
+  const metadata = { name, uid: "", generation: 1 };
   const pods = [...letters].flatMap((letter, at) => {
     const kind = letter.toLowerCase();
     const labels = { "controller-revision-hash": letter === kind ? "old" : "new" };
@@ -29,7 +29,6 @@ function groupOf(name, letters) {
   const spec = {
     replicas: letters.length,
     minReadySeconds: 15,
-    updateStrategy: { type: "OnDelete" },
     template: { spec: { containers: [] } },
   };
   return { set: { metadata, spec, status: { observedGeneration: 1, updateRevision: "new" } }, pods };

@@ -41,6 +41,7 @@ for unit in "$@"; do
   is-active) is_active ;;
   is-failed) [ -s "/run/$unit.code" ] && field RestartPreventExitStatus | grep -qw "$(cat "/run/$unit.code")" || exit 1 ;;
   start) is_active || start ;;
+  stop) if is_active; then stop; fi ;;
   restart) if is_active; then stop; fi && start ;;
   reload-or-restart) if is_active; then MAINPID=$(cat "/run/$unit.pid") sh -c "$(field ExecReload)"; else start; fi ;;
   *) echo "systemctl: $verb is not supported" >&2 && exit 1 ;;

@@ -1,12 +1,12 @@
 /**
- * Follows the guides on three hosts with two nodes each and a delay between them: the loss of a host, and an
- * upgrade from a release, both under load.
+ * Follows the guides on three hosts with two nodes each and a delay between them: the loss of a host and an
+ * upgrade from the previous release, both under load, and an upgrade from an older one.
  * @module
  */
 import { basename } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
 import { type ApiType, supportedClusterVersion } from "#proto";
-import { deployedRelease } from "../releases/list.ts";
+import { deployedRelease, releases } from "../releases/list.ts";
 import { isCaughtUp, type NodeView, type ShardView, underLoad } from "../support/client/admin.ts";
 import { printFigure, spread } from "../support/figures.ts";
 import { commandsOf } from "../support/guide-commands.ts";
@@ -169,26 +169,32 @@ describe("a cluster of this build", () => {
   });
 });
 
-describe(`a cluster of release ${deployedRelease}`, () => {
+describe("a cluster of the previous release", () => {
   const scope = fileScope();
 
   beforeAll(async () => {
-    const older = await pack(scope, buildRelease(deployedRelease));
+    const older = await pack(scope, buildRelease(releases.at(-1)!));
     site = await Site.start(scope, { hosts, tarball: older, delayMs });
     await deploy(older);
   });
 
   // Each host installs the dependencies while the load takes most of the CPU time.
-  it("is upgraded host by host under load, by its own scripts", { timeout: 1_500_000 }, async () => {
+  it("is upgraded host by host under load", { timeout: 1_500_000 }, async () => {
     const before = await untilHealthy();
     expect(before.cluster.version).toBeLessThan(supportedClusterVersion);
     const load = await RecordedLoad.start(site.machine("operator"), { urls });
     await site.asOperator("kvorum backup before-upgrade");
     site.deliver(tarball);
 
+    // The release's own install.sh runs a program that this build lacks.
+    const upgrade = commandsOf("deployment.md", "Upgrade the build");
+    const pids = () => Promise.all(hosts.map((host) => site.machine(host).sh("cat /run/kvorum.pid")));
+    const running = await pids();
+    await expect(site.asOperator(upgrade.at(-1)!)).rejects.toThrow("No host was restarted");
+    expect(await pids()).toEqual(running);
+
     const startMs = performance.now();
     const elapsed = (): string => `${((performance.now() - startMs) / 1_000).toFixed(1)} s`;
-    const upgrade = commandsOf("deployment.md", "Change the configuration or the build");
     printFigure(await site.asOperator(upgrade.join("\n")));
     printFigure(`deploy.sh ended after ${elapsed()}`);
     await until(
@@ -206,7 +212,35 @@ describe(`a cluster of release ${deployedRelease}`, () => {
     await load.untilAdvanced();
     await load.finish();
 
-    await site.asOperator(`npm install --global ./${basename(tarball)}`);
     printFigure(await site.asOperator("kvorum scrub; kvorum backup verify before-upgrade; kvorum doctor"));
+  });
+});
+
+describe(`a cluster of release ${deployedRelease}`, () => {
+  const scope = fileScope();
+
+  beforeAll(async () => {
+    const older = await pack(scope, buildRelease(deployedRelease));
+    site = await Site.start(scope, { hosts, tarball: older, delayMs });
+    await deploy(older);
+  });
+
+  it("R141: stops a rolling upgrade at the first host, and then restarts all", {
+    timeout: 1_500_000,
+  }, async () => {
+    await untilHealthy();
+    await site.asOperator("kvorum put a kept");
+    site.deliver(tarball);
+    const rolling = commandsOf("deployment.md", "Upgrade the build").join("\n");
+    await expect(site.asOperator(rolling)).rejects.toThrow(/stop all nodes.*with --restart-all/s);
+    await expectReady(urls.filter((url) => !url.includes("a.example")));
+    await site.asOperator("kvorum put b kept --url https://b.example:7401");
+
+    printFigure(
+      await site.asOperator(commandsOf("deployment.md", "Upgrade from an older release").join("\n")),
+    );
+    expect((await untilHealthy()).cluster.version).toBe(supportedClusterVersion);
+    expect(await site.asOperator("kvorum get a; kvorum get b")).toMatch(/kept\s*kept/);
+    printFigure(await site.asOperator("kvorum scrub"));
   });
 });

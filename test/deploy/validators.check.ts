@@ -63,7 +63,7 @@ it("the chart passes helm lint, rejects bad values, and limits the alerts to its
 it.each<(string | undefined)[]>([
   ["shards=16", undefined],
   ["history=365d", "365d"],
-  ["history=1d08h", "115200s"],
+  ["history=1d08h", "1d08h"],
   ...["off", "false", "0", "null"].map((value) => [`history=${value}`, "off"]),
 ])("with %s, the nodes found a cluster with the history %s", async (values = "", history) => {
   const settings = dataOf(await render(values), "ConfigMap", "db-kvorum-settings");
@@ -80,11 +80,11 @@ it.each([
   expect({ KVORUM_SHARDS, KVORUM_PARTITION }).toEqual(layout);
 });
 
-it("an upgrade that generates tokens gives them no names, which an older image could not parse", async () => {
+it("an upgrade that generates tokens gives the roles of clients no names", async () => {
   expect(grantsOf(await render("shards=16"))).toBe(
     "admin:admin write:write read:read metrics:metrics backup:backup",
   );
-  expect(grantsOf(await render("shards=16", "--is-upgrade"))).toBe("admin write read");
+  expect(grantsOf(await render("shards=16", "--is-upgrade"))).toBe("admin write read metrics:metrics");
   expect(grantsOf(await render("auth.namedTokens=false"))).toBe("admin write read");
 });
 
@@ -98,7 +98,7 @@ it("Prometheus gets the token with the role metrics wherever there is one", asyn
     return /\w+-token/.exec(JSON.stringify(monitor))?.[0];
   };
   expect(await keyOf("shards=16")).toBe("metrics-token");
-  expect(await keyOf("shards=16", "--is-upgrade")).toBe("read-token");
+  expect(await keyOf("shards=16", "--is-upgrade")).toBe("metrics-token");
   expect(await keyOf("auth.existingSecret=a")).toBe("read-token");
   expect(await keyOf("auth.existingSecret=a,auth.metricsToken=true")).toBe("metrics-token");
 });
@@ -204,10 +204,13 @@ it("a follower reaches S3 by a service account, with the store's options and a m
   const manifests = await render(
     [backup, store("backup"), standby, store("standby"), "networkPolicy.enabled=true"].join(),
   );
-  const options = "--encryption-key-file /etc/kvorum/encryption/backup.key --s3-addressing virtual";
+  expect(variablesOf(find(manifests, "Deployment", "db-kvorum-backup"))).toMatchObject({
+    KVORUM_S3_SSE: "aws:kms",
+    KVORUM_S3_SSE_KMS_KEY_ID: "alias/k",
+  });
   for (const [name, command] of Object.entries({
-    backup: `backup s3://backups/b --follow ${options} --s3-sse aws:kms --s3-sse-kms-key-id alias/k`,
-    standby: `restore s3://backups/a --follow --with-configuration --reload 0a1b2c3d ${options}`,
+    backup: "backup s3://backups/b --follow",
+    standby: "restore s3://backups/a --follow --with-configuration --reload 0a1b2c3d",
   })) {
     const deployment = find(manifests, "Deployment", `db-kvorum-${name}`);
     const pod = deployment.spec.template.spec;
@@ -217,6 +220,8 @@ it("a follower reaches S3 by a service account, with the store's options and a m
     expect(pod.volumes).toMatchObject([{}, { secret: { secretName: "age" } }, { configMap: { name: "ca" } }]);
     expect(variablesOf(deployment)).toMatchObject({
       KVORUM_TOKEN: { secretKeyRef: { key: "admin-token" } },
+      KVORUM_ENCRYPTION_KEY_FILE: "/etc/kvorum/encryption/backup.key",
+      KVORUM_S3_ADDRESSING: "virtual",
       AWS_REGION: "eu-west-1",
       AWS_CA_BUNDLE: "/etc/kvorum/store/ca.crt",
     });
@@ -224,11 +229,11 @@ it("a follower reaches S3 by a service account, with the store's options and a m
   expect(JSON.stringify(find(manifests, "NetworkPolicy", "db-kvorum-node"))).toContain('"standby"');
 });
 
-it("durations of several units reach the pods as one, which an older image can parse", async () => {
+it("durations of several units reach the pods", async () => {
   const manifests = await render(`${toS3},backup.keep=2w,drainFor=1m30s`);
-  expect(variablesOf(find(manifests, "Deployment", "db-kvorum-backup"))["KVORUM_KEEP"]).toBe("1209600s");
+  expect(variablesOf(find(manifests, "Deployment", "db-kvorum-backup"))["KVORUM_KEEP"]).toBe("2w");
   const [node] = find(manifests, "StatefulSet", "db-kvorum").spec.template.spec.containers;
-  expect(node.lifecycle?.preStop.exec.command.at(-1)).toBe("90s");
+  expect(node.lifecycle?.preStop.exec.command.at(-1)).toBe("1m30s");
 });
 
 it.each([

@@ -20,7 +20,7 @@ async function newAuthority() {
 
 it("a backdated certificate keeps its length of life, its key, and the first line that the chart compares", async () => {
   const issuer = await newAuthority();
-  const pem = backdate(issuer.cert, issuedMs - dayMs, issuer);
+  const pem = await backdate(issuer.cert, issuedMs - dayMs, issuer);
   const moved = new X509Certificate(pem);
   expect([moved.validFrom, moved.validTo].map(Date.parse)).toEqual([
     issuedMs - dayMs,
@@ -28,7 +28,7 @@ it("a backdated certificate keeps its length of life, its key, and the first lin
   ]);
   expect(moved.verify(new X509Certificate(issuer.cert).publicKey)).toBe(true);
   expect(pem.split("\n")[1]).toBe(issuer.cert.split("\n")[1]);
-  expect(backdate(pem, issuedMs - 1_000, issuer)).toBe(pem);
+  expect(await backdate(pem, issuedMs - 1_000, issuer)).toBe(pem);
   const other = await newAuthority();
-  expect(() => backdate(issuer.cert, issuedMs - dayMs, other)).toThrow("another authority");
+  await expect(backdate(issuer.cert, issuedMs - dayMs, other)).rejects.toThrow("another authority");
 });

@@ -119,6 +119,17 @@ describe("renew", () => {
   });
 });
 
+it("init --update-scripts replaces only the scripts, and needs no key of the authority", async () => {
+  rmSync(join(dir, "ca.key"));
+  const current = contents();
+  expect((await kvorum("init", "--update-scripts")).out).toContain("up to date");
+  writeFileSync(join(dir, "hosts/a/install.sh"), "earlier");
+  expect(await kvorum("init", "--update-scripts", "a")).toMatchObject({ code: 2 });
+  expect(await kvorum("init")).toMatchObject({ code: 2, err: "kvorum: init: <host> is missing\n" });
+  expect(await kvorum("init", "--update-scripts")).toMatchObject({ code: 0, err: "" });
+  expect(contents()).toEqual({ ...current, "hosts/a/install.sh.old": "earlier" });
+});
+
 describe("a rotation", () => {
   it("has steps that accept each other's certificates, and drops only the old authority", async () => {
     const [old, other] = [read("ca.pem"), (await createAuthority("other")).cert];

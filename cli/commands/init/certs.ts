@@ -87,11 +87,11 @@ async function takeStep(context: Context, step: Step): Promise<number> {
   const script = resolve(folderOf(values), "deploy.sh");
   await change(context, async () => {
     const folder = openFolder(context);
-    const { dir, cluster, holders } = folder;
+    const { dir, holders } = folder;
     const installed = values.get(certsInstalled, []).map(parseHost);
     const unknown = installed.find((name) => !holders.some(({ host }) => host === name));
     if (unknown !== undefined) throw new UsageError(`--installed: ${unknown} has no folder in ${dir}`);
-    const scripts = scriptUpdates(dir, cluster);
+    const scripts = scriptUpdates(dir);
     commitChanges(dir, { ...scripts.files, ...(await planStep(folder, step, installed)) });
     return (
       scripts.note + report(openFolder(context), step) + (deploys ? "" : `Next:\n\n  ${shellWord(script)}\n`)

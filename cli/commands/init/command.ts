@@ -21,13 +21,14 @@ import {
   initShards,
   initStandby,
   initStandbyHost,
+  initUpdateScripts,
   initWithConfiguration,
 } from "./flags.ts";
 
 export const initCommand: Command = {
   name: "init",
   summary: "Write the certificates, tokens, configuration and systemd units of a cluster's hosts",
-  args: ["<host>", "[hosts...]"],
+  args: ["[hosts...]"],
   examples: [
     "kvorum init a.example b.example c.example       # writes kvorum-prod/",
     "kvorum init --cluster eu --nodes 6 10.0.0.1 10.0.0.2 10.0.0.3",
@@ -36,12 +37,14 @@ export const initCommand: Command = {
     "kvorum init --cluster west --standby s3://backups/prod x.example y.example z.example",
     "kvorum init --dir rebuilt --start-closed --credentials-from kvorum-prod a.example b.example c.example",
     "kvorum init --add d.example",
+    "kvorum init --update-scripts                    # before an upgrade",
   ],
   passes: false,
   settings: [
     initCluster,
     initDir,
     initAdd,
+    initUpdateScripts,
     initNodes,
     initNodeId,
     initLabels,

@@ -11,11 +11,15 @@ export const initCluster: Setting<string> = { ...set.cluster, help: "name of the
 export const initDir: Setting<string> = textSetting({
   flag: "dir",
   value: "DIR",
-  help: "folder to create, or with --add to extend (default: kvorum- and the cluster's name)",
+  help: "folder to create, or with --add or --update-scripts to change (default: kvorum- and the cluster's name)",
 });
 export const initAdd: Setting<boolean> = switchSetting({
   flag: "add",
   help: "add the hosts to the cluster of an existing folder",
+});
+export const initUpdateScripts: Setting<boolean> = switchSetting({
+  flag: "update-scripts",
+  help: "only replace deploy.sh and each install.sh of an existing folder with those of this build",
 });
 export const initNodes: Setting<number> = {
   ...set.hostNodes,

@@ -278,6 +278,25 @@ describe("a new cluster", () => {
     ]);
     expect([status, stderr]).toEqual([1, expect.stringContaining("b.example and the hosts after it")]);
   });
+
+  it("has a deploy script that stops all hosts before it starts any, and leaves none stopped (R141)", async () => {
+    await init("--backup", "/mnt/backup", "a", "b");
+    const ssh = `shift $(($# - 2)); line=$(grep -a '^systemctl st[a-z]* kvorum') || exit 0
+      echo "did $1: $line"; [ "$1 $line" != "a systemctl stop kvorum" ]`;
+    writeFileSync(join(parent, "ssh"), `#!/bin/sh\n${ssh}\n`, { mode: 0o755 });
+    const env = { PATH: `${parent}:${process.env["PATH"]}` };
+    const { status, stdout, stderr } = spawnSync(join(dir, "deploy.sh"), ["--restart-all"], {
+      env,
+      encoding: "utf8",
+    });
+    expect(stdout.match(/(?<=^did ).*/gm)).toEqual([
+      "a: systemctl stop kvorum",
+      "b: systemctl stop kvorum kvorum-backup",
+      "a: systemctl start kvorum",
+      "b: systemctl start kvorum kvorum-backup",
+    ]);
+    expect([status, stderr]).toEqual([1, expect.stringContaining("could not stop a.")]);
+  });
 });
 
 describe("--backup", () => {

@@ -30,14 +30,20 @@ import {
   initPartition,
   initShards,
   initStandby,
+  initUpdateScripts,
 } from "./flags.ts";
 import { changingFolder, folderOf, holdingFolder, openCluster } from "./named-folder.ts";
 
 /** `kvorum init` */
 export const init: Run = (context) => {
-  const { values } = context;
+  const { values, args } = context;
   const dir = folderOf(values);
   if (dir === "") throw new UsageError("--dir: expected a path");
+  if (values.get(initUpdateScripts, false)) {
+    if (args.length > 0) throw new UsageError("--update-scripts takes no hosts: it updates all");
+    return changingFolder(context, () => holdingFolder(values, async () => updateScripts(dir)));
+  }
+  if (args.length === 0) throw new UsageError("init: <host> is missing");
   if (values.get(initLabels)?.["host"] !== undefined)
     throw new UsageError("--labels: the label host is set to each host's name");
   return changingFolder(context, () =>
@@ -46,6 +52,12 @@ export const init: Run = (context) => {
       : createCluster(context, dir),
   );
 };
+
+function updateScripts(dir: string): string {
+  const { files, note } = scriptUpdates(dir);
+  commitChanges(dir, files);
+  return note === "" ? "The folder's scripts are up to date.\n" : note;
+}
 
 /** @returns the text for the operator */
 async function createCluster(context: Context, dir: string): Promise<string> {
@@ -111,7 +123,7 @@ async function addHosts(context: Context, dir: string): Promise<string> {
   const settings = { ...cluster.settings, ...(isRaising ? { raise_replicas: true } : {}) };
   const own = await newHostFiles({ ...cluster, settings }, hosts, { labels, archiveServices });
   const { files, unchanged } = planAdditions(dir, cluster, hosts, labels["zone"]);
-  const scripts = scriptUpdates(dir, cluster);
+  const scripts = scriptUpdates(dir);
   commitChanges(dir, {
     ...scripts.files,
     ...files,

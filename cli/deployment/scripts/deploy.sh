@@ -1,11 +1,12 @@
 #!/bin/sh
 # Copies each host's folder to that host over ssh, and runs its install.sh as root.
-#   deploy.sh [--restart | --restart-nats] [kvorum-VERSION.tgz] [HOST...]
+#   deploy.sh [--restart | --restart-nats | --restart-all] [kvorum-VERSION.tgz] [HOST...]
 # Without a tarball, only the configuration is installed. Without hosts, it installs all, and waits until they are ready.
 # Before a host from kvorum init --add, it installs the other hosts' configuration, which authorizes that host.
 # It continues past a host that fails, then lists what is out of date there, and exits with 1.
 # --restart then restarts one host's nodes at a time, each as soon as the cluster can do without them.
 # --restart-nats does the same with the NATS servers, through their lame duck mode.
+# --restart-all stops the nodes of all hosts, and then starts them. A cluster older than the previous release needs that.
 # SSH_USER names the login, which must be root or be allowed to use sudo without a password.
 set -eu
 trap 'exit 130' INT
@@ -18,6 +19,10 @@ case "${1:-}" in
   restart=$1
   shift
   command -v kvorum >/dev/null || fail "$restart needs the kvorum command on this machine"
+  ;;
+--restart-all)
+  restart=$1
+  shift
   ;;
 esac
 tarball=
@@ -107,21 +112,30 @@ for host in $unnamed; do
 done
 [ -z "$failed" ] || fail "not installed:$failed. ${restart:+No host was restarted. }Correct the cause, and repeat this command."
 
-# await_ready HOST SECONDS: the nodes of a host have consecutive ports.
+# await_ready HOST SECONDS [--restart]: the nodes of a host have consecutive ports.
 await_ready() {
-  on "$1" "node - $2" <<'END' || fail "$1 is not ready: see journalctl -u kvorum -u kvorum-nats there"
+  on "$1" "node - $2 ${3:-}" <<'END' || fail "$1 is not ready: see journalctl -u kvorum -u kvorum-nats there"
 const { http, nodes = 1 } = JSON.parse(require("fs").readFileSync("/etc/kvorum/kvorum.json", "utf8").trim());
 const options = { rejectUnauthorized: false, headers: { host: "localhost" } };
 let [ready, problem] = [0, "no response"];
 const address = () => http.replace(/\d+$/, (port) => Number(port) + ready);
-const retry = (text) => { problem = text; setTimeout(poll, 200); };
+const report = () => console.error(address() + ": " + problem);
+const retry = (text) => {
+  problem = text;
+  // This node waits for all others, so further restarts would only take nodes away (R141).
+  if (process.argv[3] !== "--restart" || !text.includes("stop all nodes")) return setTimeout(poll, 200);
+  report();
+  console.error("The other hosts are not restarted, and go on serving. Repeat the command with --restart-all in the place of --restart.");
+  process.exit(1);
+};
 const next = () => { problem = "no response"; ++ready < nodes ? poll() : process.exit(0); };
 const poll = () => require("https")
   .get("https://" + address() + "/readyz", options, (response) =>
     response.statusCode === 200 ? next() : require("stream/consumers").text(response).then(retry, retry))
   // A node that demands a client certificate is running, and reveals no more.
   .on("error", (error) => (/ALERT/.test(error.code) ? next() : retry(error.message)));
-setTimeout(() => { console.error(address() + ": " + problem); process.exit(1); }, process.argv[2] * 1000);
+setInterval(report, 20000);
+setTimeout(() => { report(); process.exit(1); }, process.argv[2] * 1000);
 poll();
 END
 }
@@ -153,6 +167,26 @@ poll();' </dev/null
 END
 }
 
+# on_services HOST VERB: applies systemctl to the nodes, and to the followers that depend on them.
+on_services() {
+  units=kvorum
+  for unit in kvorum-backup kvorum-standby; do [ ! -f "$1/$unit.service" ] || units="$units $unit"; done
+  echo "systemctl $2 $units" | as_root "$1"
+}
+
+# A failure on one host must not leave the others stopped.
+if [ "$restart" = --restart-all ]; then
+  for verb in stop start; do
+    for host in "$@"; do
+      echo "== $verb $host"
+      on_services "$host" "$verb" || failed="$failed, $verb $host"
+    done
+  done
+  [ -z "$failed" ] || fail "could not${failed#,}. Correct the cause, and repeat this command."
+  for host in "$@"; do await_ready "$host" 600; done
+  restart=
+fi
+
 # These would override admin.json, and may belong to another cluster.
 unset KVORUM_URL KVORUM_TOKEN KVORUM_TLS_CA
 [ -z "$restart" ] || for host in "$@"; do
@@ -160,14 +194,14 @@ unset KVORUM_URL KVORUM_TOKEN KVORUM_TLS_CA
   names=$(nodes_of "$host")
   for name in $names; do
     kvorum nodes can-stop "$name" --within 10m --config ../admin.json ||
-      fail "$host and the hosts after it are not restarted"
+      fail "$host and the hosts after it are not restarted${tarball:+; a cluster older than the previous release needs --restart-all}"
   done
   if [ "$restart" = --restart ]; then
     echo 'systemctl restart kvorum' | as_root "$host" || fail "$host has not restarted"
   else
     restart_nats "$host" || fail "NATS has not restarted on $host: see journalctl -u kvorum-nats there"
   fi
-  await_ready "$host" 600
+  await_ready "$host" 600 "$restart"
 done
 
 # Named hosts may be only some of the founders, which cannot be ready without the others. The backup or the

@@ -108,8 +108,6 @@ if ! has nats-server; then
 fi
 [ $# = 0 ] || npm install --global --prefix /usr/local --no-fund --no-audit --loglevel error "$(realpath "$1")" ||
   fail "npm could not install $1: the host needs an npm registry, or a tarball that contains its dependencies"
-# In releases up to 0.7.0, this program installs RocksDB. In later ones it is not needed.
-node /usr/local/lib/node_modules/kvorum/dist/storage/rocks/rocks-install.js
 
 # Each program has its own user, so that it cannot read the others' secrets.
 for user in $users; do
@@ -135,8 +133,7 @@ for file in kvorum.json nats-server.conf; do
 done
 check() { problem=$(env -i PATH="$PATH" "$@" 2>&1) || fail "/etc/kvorum is unchanged: $problem"; }
 check nats-server -t -c /etc/kvorum/.check-nats-server.conf
-# An earlier build lacks the flag.
-case $(kvorum node --help) in *--check-config*) check kvorum node --check-config --config /etc/kvorum/.check-kvorum.json ;; esac
+check kvorum node --check-config --config /etc/kvorum/.check-kvorum.json
 if systemctl is-active --quiet kvorum && ! cmp -s kvorum.json /etc/kvorum/kvorum.json; then
   echo "kvorum.json has changed, and applies from the node's next restart"
 fi

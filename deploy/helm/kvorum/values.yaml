@@ -11,7 +11,8 @@ imagePullSecrets: []
 replicaCount: 3
 # Whether a cluster with one replica of each key gets three, once it has three nodes. This happens once.
 raiseReplicas: true
-# Permits a change of `tls.enabled`, the authority or the NATS token, and a scale-down to fewer than three zones.
+# Permits a change of `tls.enabled`, the authority or the NATS token, a scale-down to fewer than three zones, and an
+# upgrade of a cluster that is older than the previous release.
 acceptDowntime: false
 # Whether the API server itself rejects an unprepared scale-down. It needs Kubernetes 1.30 and the right to create a
 # ValidatingAdmissionPolicy. `auto` adds it only under `helm template`, whose output may be applied without hooks.
@@ -86,10 +87,10 @@ auth:
   # (letters and digits only). Default: the chart generates one, and keeps it across upgrades.
   existingSecret: ""
   # Whether the generated tokens have names, which key history records. Default: yes after an install; an upgrade changes
-  # nothing. An image that supports only cluster version 5 cannot start with names.
+  # nothing.
   # namedTokens: true
   # Whether the ServiceMonitor uses `metrics-token`, which reads no data, in the place of `read-token`. Default: yes if the
-  # Secret has it. The chart generates it along with names, or at an upgrade of a cluster that has version 6.
+  # Secret has it. The chart generates it unless `namedTokens` is false.
   # metricsToken: true
   # Whether the backup uses `backup-token`, which can save the stored tokens, in the place of `read-token`. Default: yes if
   # the Secret has it. The chart generates it at an install, or at an upgrade of a cluster that has version 11. An image of

@@ -31,8 +31,7 @@ The backup and the standby each run one follower of an archive. The first two te
 
 {{/*
 The follower's Deployment. It also takes "args", the "token" of the auth Secret, further "env" as a dict, and "isReader"
-if it only reads the archive. The store's options are flags, because an older image would ignore a variable, and write
-an archive without encryption. They are also variables, for the kvorum command inside the pod.
+if it only reads the archive. The store's options are variables, so that the kvorum command inside the pod has them too.
 */}}
 {{- define "kvorum.follower" -}}
 {{- $root := .root -}}
@@ -41,16 +40,9 @@ an archive without encryption. They are also variables, for the kvorum command i
 {{- $cluster := include "kvorum.name" $root -}}
 {{- $own := list $root .component -}}
 {{- $keyFile := empty $values.encryptionSecret | ternary "" "/etc/kvorum/encryption/backup.key" -}}
-{{- $flags := dict "encryption-key-file" $keyFile "s3-addressing" $s3.addressing "s3-sse" $s3.sse "s3-sse-kms-key-id" $s3.sseKmsKeyId -}}
-{{- $env := merge (dict "AWS_REGION" $s3.region "AWS_ENDPOINT_URL" $s3.endpoint) .env -}}
+{{- $store := dict "KVORUM_ENCRYPTION_KEY_FILE" $keyFile "KVORUM_S3_ADDRESSING" $s3.addressing "KVORUM_S3_SSE" $s3.sse "KVORUM_S3_SSE_KMS_KEY_ID" $s3.sseKmsKeyId -}}
+{{- $env := merge (dict "AWS_REGION" $s3.region "AWS_ENDPOINT_URL" $s3.endpoint) $store .env -}}
 {{- if $s3.caConfigMap }}{{ $_ := set $env "AWS_CA_BUNDLE" "/etc/kvorum/store/ca.crt" }}{{ end -}}
-{{- $args := .args -}}
-{{- range $flag, $value := $flags -}}
-{{- if $value -}}
-{{- $args = concat $args (list (printf "--%s" $flag) $value) -}}
-{{- $_ := set $env (printf "kvorum_%s" $flag | replace "-" "_" | upper) $value -}}
-{{- end -}}
-{{- end -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -76,7 +68,7 @@ spec:
         - name: {{ .component }}
           {{- include "kvorum.image" $root | nindent 10 }}
           {{- include "kvorum.containerSecurity" $root | nindent 10 }}
-          args: {{ toJson $args }}
+          args: {{ toJson .args }}
           {{- with $values.existingSecret }}
           envFrom:
             - secretRef: { name: {{ quote . }} }

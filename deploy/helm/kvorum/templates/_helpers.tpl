@@ -82,24 +82,9 @@ to grow the volumes. The first call stores the result in the values, to save loo
 {{ list (omit .Values.AsMap "replicaCount" "acceptDowntime" "_secrets" "_hasTls") .Chart.Version (.Files.Glob "files/scripts/*").AsConfig | toJson | sha256sum }}
 {{- end -}}
 
-{{/*
-Takes (list ROOT NAME). Only the controller restarts pods. A server-side apply cannot remove the `rollingUpdate` of an
-earlier chart's StatefulSet, so a partition holds its pods until the controller has changed the strategy.
-
-An apply that owns the partition can remove it, and must: the controller runs by then, and may change the strategy after
-this lookup. Any other strategy would conflict with the controller's. A client-side apply has no conflicts.
-*/}}
-{{- define "kvorum.updateStrategy" -}}
-{{- $live := lookup "apps/v1" "StatefulSet" (first .).Release.Namespace (last .) -}}
-{{- $ownedBy := list -}}
-{{- range dig "metadata" "managedFields" list $live -}}
-{{- if dig "fieldsV1" "f:spec" "f:updateStrategy" "f:rollingUpdate" "" . }}{{ $ownedBy = append $ownedBy .operation }}{{ end -}}
-{{- end -}}
-{{- if and (dig "spec" "updateStrategy" "type" "" $live | eq "RollingUpdate") (join "," $ownedBy | ne "Apply") -}}
-updateStrategy: { type: RollingUpdate, rollingUpdate: { partition: {{ $live.spec.replicas }} } }
-{{- else -}}
-updateStrategy: { type: OnDelete{{ if not (include "kvorum.isOnline" (first .)) }}, rollingUpdate: null{{ end }} }
-{{- end -}}
+{{/* The cluster version of the previous release. An older cluster cannot be upgraded pod by pod. */}}
+{{- define "kvorum.previousVersion" -}}
+10
 {{- end -}}
 
 {{- define "kvorum.anyAddress" -}}
@@ -213,12 +198,6 @@ securityContext:
 {{- $seconds -}}
 {{- end -}}
 
-{{/* Rewrites such a duration as one number and one unit, which an older image needs. Empty if it is invalid or zero. */}}
-{{- define "kvorum.duration" -}}
-{{- $seconds := include "kvorum.seconds" . -}}
-{{- if ne $seconds "0" }}{{ regexMatch "^[0-9]+[smhd]$" . | ternary . (printf "%ss" $seconds) }}{{ end -}}
-{{- end -}}
-
 {{/*
 The value of --history; empty for the node's default. YAML reads a bare `off` as false. The bounds are checked here,
 because a node with a bad value would not start.
@@ -233,7 +212,7 @@ off
 {{- if or (eq $seconds 0) (gt $seconds 31536000) -}}
 {{- fail (printf "history: expected a duration from 1s to 365d, such as 24h, or off, got %q" $text) -}}
 {{- end -}}
-{{- include "kvorum.duration" $text -}}
+{{- $text -}}
 {{- end -}}
 {{- end -}}
 

@@ -16,7 +16,6 @@ stores them in the values, which all templates share.
 {{- define "kvorum.authData" -}}
 {{- $auth := .Values.auth -}}
 {{- $data := (lookup "v1" "Secret" .Release.Namespace (include "kvorum.authSecret" .)).data -}}
-{{- /* During an upgrade, a pod with the older image may restart, and could parse neither a name nor a newer role. */ -}}
 {{- $isNamed := dig "namedTokens" (and .Release.IsInstall (not $data)) $auth -}}
 {{- $roles := list "admin" "write" "read" -}}
 {{- $isNew := and .Release.IsInstall (not $data) -}}
@@ -40,7 +39,8 @@ stores them in the values, which all templates share.
 {{- end -}}
 {{- end -}}
 {{- $version := include "kvorum.live" . | fromJson | dig "metadata" "annotations" "kvorum/cluster-version" "0" | int -}}
-{{- $wantsMetrics := dig "metricsToken" (dig "namedTokens" (or $isNamed (hasKey $data "metrics-token") (ge $version 6)) $auth) $auth -}}
+{{- $wantsMetrics := dig "metricsToken" (dig "namedTokens" true $auth) $auth -}}
+{{- /* During an upgrade, a pod with the previous image may restart, and could not parse this role. */ -}}
 {{- $wantsBackup := dig "backupToken" (or (and $isNew $isNamed) (hasKey $data "backup-token") (ge $version 11)) $auth -}}
 {{- if and $wantsBackup (not (hasKey $data "backup-token")) (gt $version 0) (lt $version 11) -}}
 {{- fail (printf "auth.backupToken: a node of cluster version %d could not start with the role backup: upgrade the image first" $version) -}}

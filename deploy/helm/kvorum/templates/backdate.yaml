@@ -8,7 +8,7 @@ hook would run only after the pods are ready. The next upgrade removes the Job a
 {{- $name := include "kvorum.name" . }}
 {{- $rules := list (dict "apiGroups" (list "") "resources" (list "secrets") "verbs" (list "get") "resourceNames" (list (printf "%s-ca" $name))) }}
 {{- $rules = append $rules (dict "apiGroups" (list "") "resources" (list "secrets") "verbs" (list "get" "patch") "resourceNames" (list (printf "%s-tls" $name))) }}
-{{- $env := dict "VALID_FROM" $secrets.validFrom "SERIAL" (include "kvorum.serial" (get $secrets.tls "tls.crt")) }}
+{{- $env := dict "NODE_PATH" "/opt/kvorum/node_modules" "VALID_FROM" $secrets.validFrom "SERIAL" (include "kvorum.serial" (get $secrets.tls "tls.crt")) }}
 {{- $pod := include "kvorum.scriptPod" (dict "root" . "component" "backdate" "scripts" (printf "%s-scripts" $name) "env" $env) }}
 {{ include "kvorum.account" (dict "root" . "component" "backdate" "rules" (toYaml $rules)) }}
 ---

@@ -6,8 +6,10 @@
 {{- $env := dict "KVORUM_METRICS" (printf "%s:7490" (include "kvorum.anyAddress" .)) }}
 {{- $keep := dig "keep" "14d" $values | toString }}
 {{- if ne $keep "forever" }}
-{{- $problem := printf "backup.keep: expected a duration such as 14d, or forever, got %q" $keep }}
-{{- $_ := set $env "KVORUM_KEEP" (include "kvorum.duration" $keep | required $problem) }}
+{{- if eq (include "kvorum.seconds" $keep) "0" }}
+{{- fail (printf "backup.keep: expected a duration such as 14d, or forever, got %q" $keep) }}
+{{- end }}
+{{- $_ := set $env "KVORUM_KEEP" $keep }}
 {{- end }}
 {{- $name := printf "%s-backup" (include "kvorum.name" .) }}
 {{- $backup := list . "backup" }}

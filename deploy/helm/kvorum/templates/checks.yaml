@@ -63,6 +63,10 @@
 {{- $mounted := dict }}
 {{- range $pod.volumes }}{{ if .secret }}{{ $_ := set $mounted .name .secret.secretName }}{{ end }}{{ end }}
 {{- if not .Values.acceptDowntime }}
+{{- $version := get $marks "kvorum/cluster-version" }}
+{{- if and $version (lt (int $version) (include "kvorum.previousVersion" . | int)) }}
+{{- fail (printf "cluster version %s is too old for an upgrade pod by pod: set acceptDowntime=true, and then delete all pods of nodes at once" $version) }}
+{{- end }}
 {{- if ne (hasKey $mounted "tls") (include "kvorum.hasTls" . | eq "true") }}
 {{- fail "a change of tls.enabled stops the cluster until all pods restart: set acceptDowntime=true, and then delete all pods" }}
 {{- end }}
@@ -80,14 +84,6 @@
 {{- if not $isShared }}
 {{- fail (printf "tls.existingSecret: restarted nodes could not reach the others with another authority: put both authorities into ca.crt of %s and of %s, or set acceptDowntime=true" $mounted.tls (include "kvorum.tlsSecret" .)) }}
 {{- end }}
-{{- end }}
-{{- end }}
-
-{{- /* Helm deletes an object that leaves the release, unless it is marked. */}}
-{{- range $existing := compact (list .Values.auth.existingSecret .Values.tls.existingSecret) }}
-{{- $annotations := lookup "v1" "Secret" $.Release.Namespace $existing | dig "metadata" "annotations" dict }}
-{{- if and (eq (get $annotations "meta.helm.sh/release-name") $.Release.Name) (has $existing (list (printf "%s-auth" $name) (printf "%s-tls" $name))) (not (hasKey $annotations "helm.sh/resource-policy")) }}
-{{- fail (printf "this upgrade would delete the generated Secret %s: upgrade once without existingSecret" $existing) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -8,7 +8,8 @@
 {{- $claims = append $claims (printf "data-%s-%d" $name .) -}}
 {{- end -}}
 {{- range until 9 }}{{ $pods = append $pods (printf "%s-nats-%d" $name .) }}{{ end -}}
-- { apiGroups: [apps], resources: [statefulsets], verbs: [get, patch], resourceNames: [{{ $name }}, {{ $name }}-nats] }
+- { apiGroups: [apps], resources: [statefulsets], verbs: [get, patch], resourceNames: [{{ $name }}] }
+- { apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ $name }}-nats] }
 - { apiGroups: [""], resources: [pods], verbs: [list] }
 - { apiGroups: [""], resources: [pods], verbs: [delete], resourceNames: {{ toJson $pods }} }
 - { apiGroups: [""], resources: [pods/eviction], verbs: [create], resourceNames: {{ toJson $pods }} }
@@ -41,5 +42,5 @@ spec:
   selector:
     matchLabels: {{- include "kvorum.selector" $controller | nindent 6 }}
   template:
-    {{- $env := dict "CHECKSUM" (include "kvorum.checksum" .) "RAISE_REPLICAS" (include "kvorum.raisesReplicas" .) }}
+    {{- $env := dict "CHECKSUM" (include "kvorum.checksum" .) "RAISE_REPLICAS" (include "kvorum.raisesReplicas" .) "PREVIOUS_VERSION" (include "kvorum.previousVersion" .) }}
     {{- include "kvorum.scriptPod" (dict "root" . "component" "controller" "scripts" (printf "%s-scripts" $name) "env" $env) | nindent 4 }}

@@ -44,7 +44,8 @@ spec:
   replicas: {{ .Values.nats.replicaCount }}
   serviceName: {{ $name }}
   podManagementPolicy: Parallel
-  {{- include "kvorum.updateStrategy" (list . $name) | nindent 2 }}
+  # Only the controller restarts pods.
+  updateStrategy: { type: OnDelete }
   minReadySeconds: 15
   selector:
     matchLabels: {{- include "kvorum.selector" $nats | nindent 6 }}

@@ -3,7 +3,7 @@
 {{- $scheme := include "kvorum.hasTls" . | eq "true" | ternary "HTTPS" "HTTP" }}
 {{- /* An upgrade with --reuse-values does not see the default. */}}
 {{- $stopWait := .Values.safeToStopWaitSeconds | default 120 | int }}
-{{- $drainFor := include "kvorum.duration" .Values.drainFor | required "drainFor: expected a duration such as 10m or 1h30m" }}
+{{- if eq (include "kvorum.seconds" .Values.drainFor) "0" }}{{ fail "drainFor: expected a duration such as 10m or 1h30m" }}{{ end }}
 {{- $nats := list }}
 {{- range splitList "," (include "kvorum.natsHosts" .) }}
 {{- $nats = append $nats (printf "%s://%s:4222" (include "kvorum.hasTls" $ | eq "true" | ternary "tls" "nats") .) }}
@@ -41,7 +41,8 @@ spec:
   serviceName: {{ $name }}-nodes
   # No node is ready before it has a quorum, so the pods must not wait for each other.
   podManagementPolicy: Parallel
-  {{- include "kvorum.updateStrategy" (list . $name) | nindent 2 }}
+  # Only the controller restarts pods.
+  updateStrategy: { type: OnDelete }
   # A ready node has caught up. This is time for it to take leaders back before the next one stops.
   minReadySeconds: 15
   selector:
@@ -126,7 +127,7 @@ spec:
             failureThreshold: 3
           lifecycle:
             preStop:
-              exec: { command: [sh, /etc/kvorum/scripts/stop.sh, {{ $stopWait }}s, {{ $drainFor }}] }
+              exec: { command: [sh, /etc/kvorum/scripts/stop.sh, {{ $stopWait }}s, {{ .Values.drainFor }}] }
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/kvorum }

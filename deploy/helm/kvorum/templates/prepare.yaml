@@ -1,6 +1,6 @@
 {{- define "kvorum.prepareRules" -}}
 {{- $name := include "kvorum.name" . -}}
-- { apiGroups: [apps], resources: [statefulsets], verbs: [get, patch], resourceNames: [{{ $name }}, {{ $name }}-nats] }
+- { apiGroups: [apps], resources: [statefulsets], verbs: [get, patch], resourceNames: [{{ $name }}] }
 - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list] }
 {{- end -}}
 

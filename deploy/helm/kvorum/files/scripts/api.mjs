@@ -1,6 +1,6 @@
 /**
- * Calls the Kubernetes API and Kvorum's admin API. The scripts of this folder run in the image of any
- * release, so they use only Node and the routes of cluster version 5. Each call reads its credentials anew.
+ * Calls the Kubernetes API and Kvorum's admin API. The scripts of this folder also run in the image of the
+ * previous release, so they use only its routes. Each call reads its credentials anew.
  * @module
  */
 import { readFileSync } from "node:fs";

@@ -37,7 +37,7 @@ if (textOf(tls, "tls.crt").includes(variable("SERIAL"))) {
   const issuer = { cert: textOf(ca, "tls.crt"), key: textOf(ca, "tls.key") };
   const fromMs = Number(variable("VALID_FROM")) * 1_000;
   const data = { ...tls.data };
-  for (const key of ["ca.crt", "tls.crt"]) data[key] = btoa(backdate(textOf(tls, key), fromMs, issuer));
+  for (const key of ["ca.crt", "tls.crt"]) data[key] = btoa(await backdate(textOf(tls, key), fromMs, issuer));
   // Under any other name than Helm's, the change would conflict with Helm's next server-side apply. An apply
   // removes what it omits, so it repeats the whole Secret.
   const { managedFields = [], name, resourceVersion, labels, annotations } = tls.metadata;

@@ -1,15 +1,13 @@
 /**
- * Tells apart the causes of an error by its fields. The chart also runs beside images of version 0.6 and
- * earlier, which lack those fields. Only then is the text compared, which those releases have fixed.
+ * Tells apart the causes of an error by its fields.
  * @module
  */
 import { Rejection } from "./api.mjs";
 
 /**
  * @typedef {object} Problem
- * @property {string} [detail]
  * @property {number} [missing_founders]
- * @property {{ reason: string, too_few_replicas?: boolean }[]} [blockers]
+ * @property {{ too_few_replicas?: boolean }[]} [blockers]
  */
 
 /**
@@ -30,7 +28,7 @@ function problemOf(error) {
  */
 export function hasTooFewReplicas(error) {
   const { blockers = [] } = problemOf(error);
-  return blockers.some((blocker) => blocker.too_few_replicas ?? blocker.reason.includes("too few replicas"));
+  return blockers.some((blocker) => blocker.too_few_replicas);
 }
 
 /**
@@ -38,11 +36,5 @@ export function hasTooFewReplicas(error) {
  * @param {unknown} error
  */
 export function lacksFounders(error) {
-  const { missing_founders: missing, detail = "" } = problemOf(error);
-  return missing === undefined ? detail.includes("ready to found the cluster") : missing > 0;
-}
-
-/** @param {import("./release.mjs").Cluster["can_lose"]} canLose */
-export function isLimitedByPlacement({ limited_by: limitedBy, reason }) {
-  return limitedBy === undefined ? reason.startsWith("placement") : limitedBy === "placement";
+  return (problemOf(error).missing_founders ?? 0) > 0;
 }

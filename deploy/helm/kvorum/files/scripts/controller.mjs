@@ -16,18 +16,8 @@ import {
   undefinedIfNotFound,
   variable,
 } from "./api.mjs";
-import { hasTooFewReplicas, isLimitedByPlacement } from "./causes.mjs";
-import {
-  cluster,
-  clusterName,
-  mark,
-  marks,
-  members,
-  ordinalOf,
-  podsOf,
-  statefulSet,
-  takeOverUpdates,
-} from "./release.mjs";
+import { hasTooFewReplicas } from "./causes.mjs";
+import { cluster, clusterName, mark, marks, members, ordinalOf, podsOf, statefulSet } from "./release.mjs";
 import { nextStep } from "./rollout.mjs";
 
 /** @typedef {import("./rollout.mjs").Group} Group */
@@ -45,7 +35,6 @@ async function groupOf(name, component) {
   const set = await statefulSet(name);
   if (set?.metadata.annotations?.["kvorum/checksum"] !== variable("CHECKSUM"))
     throw new Error(`the StatefulSet ${name} does not have this release's values yet`);
-  await takeOverUpdates(set);
   return { set, pods: await podsOf(component) };
 }
 
@@ -56,8 +45,8 @@ async function whyNeeded(node) {
     return undefined;
   } catch (error) {
     if (!(error instanceof Rejection) || error.status >= 500) return messageOf(error);
-    // An older release lacks the check, and a shard with one replica never passes it. The restart then waits
-    // until waiting can gain nothing.
+    // A pod that has not joined is unknown, and a shard with one replica never passes the check. The restart
+    // then waits until waiting can gain nothing.
     const isFinal = error.status === 404 || hasTooFewReplicas(error);
     return isFinal ? await whyNotWhole().catch(messageOf) : error.message;
   }
@@ -76,7 +65,7 @@ async function whyNotWhole() {
   );
   if (behind !== undefined) return `a replica of shard ${behind.id} has not caught up`;
   const { can_lose: canLose, placement } = await cluster();
-  return placement.members.length > 1 && canLose.nodes === 0 && isLimitedByPlacement(canLose)
+  return placement.members.length > 1 && canLose.nodes === 0 && canLose.limited_by === "placement"
     ? canLose.reason
     : undefined;
 }
@@ -120,6 +109,19 @@ async function followCluster({ set }) {
   await mark({ [marks.replicated]: "true" });
 }
 
+/**
+ * A node of this image serves nothing in a cluster below the previous release's version. Each restart would
+ * only take a node away, so the operator must restart all at once (R141).
+ * @param {Group} nodes
+ */
+function whyNotPodByPod({ set }) {
+  const version = Number(set.metadata.annotations?.[marks.version] ?? Infinity);
+  if (version >= Number(variable("PREVIOUS_VERSION"))) return undefined;
+  const selector = `app.kubernetes.io/instance=${variable("RELEASE")},app.kubernetes.io/component=node`;
+  const command = `kubectl -n ${variable("NAMESPACE")} delete pod -l ${selector} --grace-period=10`;
+  return `cluster version ${version} is too old for an upgrade pod by pod: restart all nodes at once with ${command}; the log of a new pod names the nodes that it awaits`;
+}
+
 /** @returns {Promise<string | undefined>} what is left to do */
 async function pass() {
   const nodes = await groupOf(clusterName(), "node");
@@ -129,6 +131,8 @@ async function pass() {
     await followCluster(nodes).catch(messageOf),
     await removeEmptiedNodes(nodes).catch(messageOf),
   ].find((why) => why !== undefined);
+  const tooOld = whyNotPodByPod(nodes);
+  if (tooOld !== undefined) return tooOld;
   const step = await nextStep(nodes, nats, Date.now(), whyNeeded);
   if (step.kind === "done") return left ?? undefined;
   if (step.kind === "wait") return step.why;

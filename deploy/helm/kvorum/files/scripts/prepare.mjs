@@ -17,7 +17,6 @@ import {
   members,
   ordinalOf,
   statefulSet,
-  takeOverUpdates,
   volumeOrdinals,
 } from "./release.mjs";
 
@@ -197,9 +196,6 @@ async function prepare() {
     throw new Error(
       `the volumes of ${needed} nodes exist: start with replicaCount=${needed}, and lower it afterwards`,
     );
-  // This comes last: after a rejection, a release of an earlier chart has no controller to restart its pods.
-  for (const name of [clusterName(), `${clusterName()}-nats`])
-    await retry(() => statefulSet(name).then((each) => each && takeOverUpdates(each)));
 }
 
 process.on("SIGTERM", () => process.exit(1));

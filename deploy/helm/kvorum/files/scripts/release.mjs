@@ -8,8 +8,6 @@ import { admin, adminList, kubernetes, undefinedIfNotFound, variable } from "./a
  * @typedef {object} Metadata
  * @property {string} name
  * @property {string} uid
- * @property {string} resourceVersion
- * @property {{ manager: string }[]} [managedFields]
  * @property {number} [generation]
  * @property {string} [deletionTimestamp]
  * @property {Record<string, string>} [labels]
@@ -17,11 +15,9 @@ import { admin, adminList, kubernetes, undefinedIfNotFound, variable } from "./a
  *
  * @typedef {object} StatefulSet
  * @property {Metadata} metadata
- * @property {{ replicas: number, minReadySeconds?: number, updateStrategy: Strategy, template: Template }}
- *   spec
+ * @property {{ replicas: number, minReadySeconds?: number, template: Template }} spec
  * @property {{ observedGeneration?: number, updateRevision?: string }} status
  *
- * @typedef {{ type: string }} Strategy
  * @typedef {{ spec: { containers: { env: { name: string, value?: string }[] }[] } }} Template
  *
  * @typedef {object} Pod
@@ -56,7 +52,7 @@ export const marks = {
   empty: "kvorum/empty-from",
   /** The number of replicas has been raised, or needed no raise. A later change is the operator's. */
   replicated: "kvorum/replicated",
-  /** Tells the next upgrade which tokens every node can read. */
+  /** Tells the next upgrade which tokens every node can read, and whether it can go pod by pod. */
   version: "kvorum/cluster-version",
 };
 
@@ -76,27 +72,6 @@ export function ordinalOf(name) {
  */
 export function statefulSet(name) {
   return kubernetes("GET", "apis/apps/v1", `statefulsets/${name}`).catch(undefinedIfNotFound);
-}
-
-/**
- * Ends the rolling updates of a StatefulSet from an earlier chart. The field is left without an owner,
- * because Helm would otherwise report a conflict at a rollback.
- * @param {StatefulSet} set
- * @returns {Promise<void>}
- */
-export async function takeOverUpdates({ metadata, spec }) {
-  const manager = "kvorum-strategy";
-  const path = `statefulsets/${metadata.name}?fieldManager=${manager}`;
-  if (spec.updateStrategy.type !== "OnDelete") {
-    const updateStrategy = { type: "OnDelete", rollingUpdate: null };
-    /** @type {StatefulSet} */
-    const changed = await kubernetes("PATCH", "apis/apps/v1", path, { spec: { updateStrategy } });
-    return await takeOverUpdates(changed);
-  }
-  const { resourceVersion, managedFields: owners = [] } = metadata;
-  const managedFields = owners.filter((each) => each.manager !== manager);
-  if (managedFields.length < owners.length)
-    await kubernetes("PATCH", "apis/apps/v1", path, { metadata: { resourceVersion, managedFields } });
 }
 
 /** @param {Record<string, string | null>} annotations - null removes one */
