@@ -20,15 +20,6 @@ export { cryptoRandom, type Random, seededRandom } from "./random.ts";
 export { fitsReserve, Places, reserveShare } from "./reserve.ts";
 export { rounded } from "./rounded.ts";
 export { parseSavedJson } from "./saved-json.ts";
-export {
-  decodeChunks,
-  decodeLines,
-  decodePem,
-  decodeText,
-  EncodingError,
-  encodingOf,
-  TextError,
-  type TextLine,
-} from "./saved-text.ts";
+export { TextError } from "./text-error.ts";
 export { VirtualClock } from "./virtual-clock.ts";
 export { type Job, type Permit, WorkQueue } from "./work-queue.ts";

@@ -1,27 +1,24 @@
 /**
- * The one reader of text that people save: configuration, tokens, credentials, imports and backups. It
- * accepts UTF-8 and UTF-16, with or without a byte order mark, and LF, CRLF or CR line endings. It never
- * replaces bytes that it cannot decode, because that would turn different keys into the same one. The caller
- * does the I/O.
+ * The one reader of text that people save: configuration, tokens, credentials, imports and backups. A byte
+ * order mark selects the encoding, as in the Encoding Standard; without one it is the caller's, or UTF-8.
+ * Invalid bytes are never replaced, because that would turn different keys into the same one. Lines may end
+ * in LF, CRLF or CR. The caller does the I/O.
+ *
+ * This file is the entry `#runtime/text`, so that programs that read no text do not load the decoders.
  * @module
  */
+import { getBOMEncoding, legacyHookDecode, TextDecoder } from "@exodus/bytes/encoding.js";
+import { TextError } from "./text-error.ts";
 
 /** Limit of a file that is read in one piece. */
 export const textBytesMax: number = 16 * 2 ** 20;
-/** Limit of a line. The largest value, fully escaped in JSON and saved as UTF-16, takes 96 MiB. */
-export const lineBytesMax: number = 128 * 2 ** 20;
+/** Limit of a line, in UTF-16 code units. The largest value, fully escaped in JSON, takes 48 Mi of them. */
+export const lineLengthMax: number = 128 * 2 ** 20;
 
-/**
- * A file cannot be used. The message names the file, the line and the cause, and never quotes a possible
- * secret.
- */
-export class TextError extends Error {
-  constructor(file: string, line: number | undefined, cause: string) {
-    super(`${file}${line === undefined ? "" : `, line ${line}`}: ${cause}`);
-  }
-}
+const markBytesMax = 3;
+const lineEnding = /\r\n?|\n/;
 
-/** A file has bytes that are invalid in the encoding in which it is read. */
+/** A file is not text in the encoding in which it is read. */
 export class EncodingError extends TextError {}
 
 /** A line without its ending. */
@@ -34,15 +31,13 @@ export interface TextLine {
 /**
  * Decodes a whole file.
  * @param file - the name for error messages
- * @param comment - matches where a comment starts in a line; a comment may be in any encoding
  * @returns the text, with LF between lines and none after the last
  * @throws TextError
  */
-export function decodeText(file: string, bytes: Uint8Array, comment?: RegExp): string {
-  if (bytes.length > textBytesMax)
-    throw new TextError(file, undefined, `larger than the limit of ${textBytesMax / 2 ** 20} MiB`);
-  const decoder = new LineDecoder(file, comment);
-  return [...decoder.push(bytes), ...decoder.end()].map(({ text }) => text).join("\n");
+export function decodeText(file: string, bytes: Uint8Array): string {
+  checkSize(file, bytes);
+  const text = new FileDecoder(file, bytes).decode(bytes, { stream: false });
+  return text.split(lineEnding).map(withoutMark).join("\n").replace(/\n$/, "");
 }
 
 /**
@@ -51,236 +46,134 @@ export function decodeText(file: string, bytes: Uint8Array, comment?: RegExp): s
  * @throws TextError if the file has no PEM block, which Node would accept as an empty list of authorities
  */
 export function decodePem(file: string, bytes: Uint8Array): string {
-  // The tags of a DER sequence of at least 128 bytes.
-  if (bytes[0] === 0x30 && (bytes[1] === 0x81 || bytes[1] === 0x82))
-    throw new TextError(file, undefined, "is binary (DER or PKCS#12): convert it to PEM");
-  const text = decodeText(file, bytes, /^/).replaceAll(/^[ \t]+|[ \t]+$/gm, "");
+  checkSize(file, bytes);
+  const lines = legacyHookDecode(bytes).trim().split(lineEnding);
+  const text = lines.map((line) => line.trim()).join("\n");
   if (/^-----BEGIN /m.test(text)) return `${text}\n`;
-  throw new TextError(file, undefined, "is not PEM: no line starts with -----BEGIN");
+  const advice = "convert DER or PKCS#12 to PEM, and save it as UTF-8";
+  throw new TextError(file, undefined, `is not PEM, because no line starts with -----BEGIN: ${advice}`);
 }
 
 /**
- * Decodes a stream of any length. Yields the lines that each chunk completes, without the blank ones.
- * @throws TextError at the first bad line, after yielding all lines before it
+ * Decodes the first bytes of a file, which may end inside a character.
+ * @throws TextError
  */
-export async function* decodeLines(
-  file: string,
-  chunks: AsyncIterable<Uint8Array>,
-): AsyncIterable<readonly TextLine[]> {
-  const decoder = new LineDecoder(file);
-  for await (const chunk of chunks) yield* nonBlank(decoder.push(chunk));
-  yield* nonBlank(decoder.end());
-}
-
-function* nonBlank(lines: Iterable<TextLine>): Iterable<readonly TextLine[]> {
-  const kept: TextLine[] = [];
-  try {
-    for (const line of lines) if (line.text.trim() !== "") kept.push(line);
-  } catch (error) {
-    yield kept;
-    throw error;
-  }
-  if (kept.length > 0) yield kept;
-}
-
-type Encoding = "utf-8" | "utf-16le" | "utf-16be";
-
-const lineFeed = 10;
-const carriageReturn = 13;
-/** Bytes that identify the encoding. */
-const signatureBytes = 4;
-const advice = "save the file as UTF-8";
-const nulCause = `a NUL character, as in binary data or a mix of UTF-8 and UTF-16: ${advice}`;
-
-/**
- * Without a byte order mark, UTF-16 shows in the zero byte of the first character, which is ASCII in all our
- * formats.
- * @throws TextError if these first bytes of a file are not text
- */
-export function encodingOf(file: string, [first, second, third, fourth]: Uint8Array): Encoding {
-  if (first === 0x1f && second === 0x8b)
-    throw new TextError(file, undefined, "is compressed with gzip: decompress it first");
-  const isLittle = (first === 0xff && second === 0xfe) || (first !== 0 && second === 0);
-  const isBig = (first === 0xfe && second === 0xff) || (first === 0 && second !== undefined);
-  if ((isLittle && third === 0 && fourth === 0) || (first === 0 && second === 0))
-    throw new TextError(file, 1, `UTF-32 or binary data: ${advice}`);
-  return isLittle ? "utf-16le" : isBig ? "utf-16be" : "utf-8";
-}
-
-function undecodable(encoding: string, where = ""): string {
-  if (encoding === "utf-8") return `not UTF-8${where}, perhaps Windows-1252 ("ANSI"): ${advice}`;
-  return encoding.startsWith("utf-16")
-    ? `not UTF-16${where}, although the file starts as UTF-16: ${advice}`
-    : `not ${encoding}${where}: ${advice}`;
+export function decodeHead(file: string, head: Uint8Array, encoding?: string): string {
+  return new FileDecoder(file, head, encoding).decode(head, { stream: true });
 }
 
 /**
  * Decodes a stream for a parser that finds the ends of records itself. Line endings stay as they are, and a
  * line may have any length.
- * @param encoding - any that `TextDecoder` knows
+ * @param encoding - a label of the Encoding Standard
  * @throws TextError
  */
 export async function* decodeChunks(
   file: string,
   chunks: AsyncIterable<Uint8Array>,
-  encoding: string,
+  encoding?: string,
 ): AsyncIterable<string> {
-  const decoder = new TextDecoder(encoding, { fatal: true });
-  let line = 1;
-  const lineAt = (text: string, at: number): number => line + text.slice(0, at).split("\n").length - 1;
-  const decode = (chunk?: Uint8Array): string => {
-    try {
-      return decoder.decode(chunk, { stream: chunk !== undefined });
-    } catch {
-      // The chunk may start inside a valid character.
-      const text = new TextDecoder(encoding).decode(chunk).replace(/^\ufffd+/, "");
-      const at = Math.max(0, text.indexOf("\ufffd"));
-      throw new EncodingError(file, lineAt(text, at), undecodable(encoding));
-    }
-  };
+  let decoder: FileDecoder | undefined;
+  // A pipe may deliver a byte order mark in pieces.
+  let head: Uint8Array = new Uint8Array(0);
   for await (const chunk of chunks) {
-    const text = decode(chunk);
-    if (text.includes("\0")) throw new TextError(file, lineAt(text, text.indexOf("\0")), nulCause);
-    line = lineAt(text, text.length);
-    yield text;
-  }
-  yield decode();
-}
-
-class LineDecoder {
-  readonly #file: string;
-  readonly #comment: RegExp | undefined;
-  #encoding: Encoding | undefined;
-  /** Removes a byte order mark from the start of every line, where concatenated files have one. */
-  #decoder = new TextDecoder("utf-8", { fatal: true });
-  /** Bytes not yet scanned: an incomplete signature, or half a code unit. */
-  #unscanned: Uint8Array = new Uint8Array(0);
-  /** The scanned bytes of the current line. */
-  #pieces: Uint8Array[] = [];
-  #lineBytes = 0;
-  #number = 1;
-  #isAfterReturn = false;
-
-  constructor(file: string, comment?: RegExp) {
-    this.#file = file;
-    this.#comment = comment;
-  }
-
-  *push(chunk: Uint8Array): Iterable<TextLine> {
-    this.#unscanned = joined([this.#unscanned, chunk]);
-    if (this.#encoding !== undefined || this.#unscanned.length >= signatureBytes) yield* this.#scan();
-  }
-
-  *end(): Iterable<TextLine> {
-    yield* this.#scan();
-    this.#append(this.#unscanned);
-    if (this.#lineBytes > 0) yield this.#takeLine();
-  }
-
-  *#scan(): Iterable<TextLine> {
-    const bytes = this.#unscanned;
-    const encoding = this.#encoding ?? this.#detect(bytes);
-    const width = encoding === "utf-8" ? 1 : 2;
-    const end = bytes.length - (bytes.length % width);
-    let start = 0;
-    // The whole lines after the first, which may have begun in an earlier chunk, are tried together.
-    let mayBePlain = encoding === "utf-8";
-    while (start < end) {
-      const at = nextBreak(bytes, start, end, encoding);
-      const unit = at < end ? unitAt(bytes, at, encoding) : undefined;
-      const endsCrLf = this.#isAfterReturn && at === start && unit === lineFeed;
-      this.#isAfterReturn = unit === carriageReturn;
-      this.#append(bytes.subarray(start, at));
-      if (unit !== undefined && !endsCrLf) yield this.#takeLine();
-      start = at + width;
-      if (!mayBePlain || unit !== lineFeed) continue;
-      mayBePlain = false;
-      const last = bytes.lastIndexOf(lineFeed);
-      const lines = last < start ? undefined : plainLines(bytes.subarray(start, last));
-      if (lines === undefined) continue;
-      for (const text of lines) yield { number: this.#number++, text };
-      start = last + 1;
+    if (decoder !== undefined) {
+      yield decoder.decode(chunk, { stream: true });
+      continue;
     }
-    this.#unscanned = bytes.subarray(end);
+    head = head.length === 0 ? chunk : Uint8Array.from([...head, ...chunk]);
+    if (head.length < markBytesMax) continue;
+    decoder = new FileDecoder(file, head, encoding);
+    yield decoder.decode(head, { stream: true });
+    head = new Uint8Array(0);
   }
-
-  #detect(start: Uint8Array): Encoding {
-    this.#encoding = encodingOf(this.#file, start);
-    this.#decoder = new TextDecoder(this.#encoding, { fatal: true });
-    return this.#encoding;
-  }
-
-  #append(piece: Uint8Array): void {
-    this.#lineBytes += piece.length;
-    if (this.#lineBytes > lineBytesMax)
-      throw this.#error(`longer than the limit of ${lineBytesMax / 2 ** 20} MiB`);
-    this.#pieces.push(piece);
-  }
-
-  #takeLine(): TextLine {
-    const text = this.#decode(joined(this.#pieces));
-    if (text.includes("\0")) throw this.#error(nulCause);
-    this.#pieces = [];
-    this.#lineBytes = 0;
-    return { number: this.#number++, text };
-  }
-
-  #decode(bytes: Uint8Array): string {
-    try {
-      return this.#decoder.decode(bytes);
-    } catch {
-      const text = new TextDecoder(this.#encoding).decode(bytes);
-      const at = text.indexOf("\ufffd");
-      if (this.#comment?.test(text.slice(0, at)) === true) return text;
-      const cause = undecodable(this.#decoder.encoding, ` at column ${at + 1}`);
-      throw new EncodingError(this.#file, this.#number, cause);
-    }
-  }
-
-  #error(cause: string): TextError {
-    return new TextError(this.#file, this.#number, cause);
-  }
+  decoder ??= new FileDecoder(file, head, encoding);
+  yield decoder.decode(head, { stream: false });
 }
-
-const plainDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
- * Decodes lines of UTF-8 in one call, which is several times cheaper than a call for each.
- * @returns undefined if one may be invalid or too long, or has a CR or a byte order mark
+ * Decodes a stream of any length. Yields the lines that each chunk completes, without the blank ones.
+ * @throws TextError
  */
-function plainLines(bytes: Uint8Array): readonly string[] | undefined {
-  if (bytes.length > lineBytesMax) return undefined;
-  const text = plainDecoder.decode(bytes);
-  const isPlain = ["\r", "\0", "\ufeff", "\ufffd"].every((special) => !text.includes(special));
-  return isPlain ? text.split("\n") : undefined;
-}
-
-/** @returns the offset of the next CR or LF, or `end` */
-function nextBreak(bytes: Uint8Array, start: number, end: number, encoding: Encoding): number {
-  const width = encoding === "utf-8" ? 1 : 2;
-  for (let at = start; at < end; at += width) {
-    const unit = width === 1 ? bytes[at] : unitAt(bytes, at, encoding);
-    if (unit === lineFeed || unit === carriageReturn) return at;
+export async function* decodeLines(
+  file: string,
+  chunks: AsyncIterable<Uint8Array>,
+  encoding?: string,
+): AsyncIterable<readonly TextLine[]> {
+  let number = 1;
+  let unfinished = "";
+  for await (const text of decodeChunks(file, chunks, encoding)) {
+    const [first = "", ...others] = text.split(lineEnding);
+    if (unfinished.length + first.length > lineLengthMax)
+      throw new TextError(file, number, `longer than the limit of ${lineLengthMax / 2 ** 20} MiB`);
+    const texts = [unfinished + first, ...others];
+    unfinished = texts.pop() ?? "";
+    yield* nonBlank(texts, number);
+    number += texts.length;
   }
-  return end;
+  yield* nonBlank([unfinished], number);
 }
 
-function unitAt(bytes: Uint8Array, at: number, encoding: Encoding): number {
-  const first = bytes[at] ?? 0;
-  if (encoding === "utf-8") return first;
-  const second = bytes[at + 1] ?? 0;
-  return encoding === "utf-16le" ? first | (second << 8) : (first << 8) | second;
+function* nonBlank(texts: readonly string[], firstNumber: number): Iterable<readonly TextLine[]> {
+  const lines = texts
+    .map((text, i) => ({ number: firstNumber + i, text: withoutMark(text) }))
+    .filter(({ text }) => text.trim() !== "");
+  if (lines.length > 0) yield lines;
 }
 
-/** Copies only if more than one piece has bytes. */
-function joined(pieces: readonly Uint8Array[]): Uint8Array {
-  const filled = pieces.filter(({ length }) => length > 0);
-  if (filled.length <= 1) return filled[0] ?? new Uint8Array(0);
-  const all = new Uint8Array(filled.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const piece of filled) {
-    all.set(piece, at);
-    at += piece.length;
+/** Concatenated files have a byte order mark at the start of a later line. */
+function withoutMark(line: string): string {
+  return line.startsWith("\ufeff") ? line.slice(1) : line;
+}
+
+function checkSize(file: string, bytes: Uint8Array): void {
+  if (bytes.length > textBytesMax)
+    throw new TextError(file, undefined, `larger than the limit of ${textBytesMax / 2 ** 20} MiB`);
+}
+
+/** A strict decoder whose errors name the file and the line. */
+class FileDecoder {
+  readonly #file: string;
+  readonly #decoder: InstanceType<typeof TextDecoder>;
+  #line = 1;
+  /** A CR at the end of a chunk waits for the next chunk, so that a CRLF counts as one line ending. */
+  #heldReturn = "";
+
+  constructor(file: string, head: Uint8Array, encoding = "utf-8") {
+    if (head[0] === 0x1f && head[1] === 0x8b)
+      throw new TextError(file, undefined, "is compressed with gzip: decompress it first");
+    this.#file = file;
+    this.#decoder = new TextDecoder(getBOMEncoding(head) ?? encoding, { fatal: true });
   }
-  return all;
+
+  decode(bytes: Uint8Array, options: { readonly stream: boolean }): string {
+    const text = this.#heldReturn + this.#decodeStrictly(bytes, options);
+    // These encodings pass as valid UTF-8 or UTF-16, but would be misread.
+    if (text.includes("\0"))
+      throw this.#error(text, "\0", "a NUL character, as in binary data, UTF-32, or UTF-16 without its mark");
+    this.#heldReturn = options.stream && text.endsWith("\r") ? "\r" : "";
+    const released = text.slice(0, text.length - this.#heldReturn.length);
+    this.#line = this.#lineAfter(released);
+    return released;
+  }
+
+  #decodeStrictly(bytes: Uint8Array, options: { readonly stream: boolean }): string {
+    try {
+      return this.#decoder.decode(bytes, options);
+    } catch {
+      const { encoding } = this.#decoder;
+      // A lossy decoding shows the line. The chunk may start inside a valid character.
+      const lossy = new TextDecoder(encoding).decode(bytes).replace(/^\ufffd+/, "");
+      throw this.#error(this.#heldReturn + lossy, "\ufffd", `not ${encoding.replace("utf", "UTF")}`);
+    }
+  }
+
+  #error(text: string, character: string, cause: string): EncodingError {
+    const line = this.#lineAfter(text.slice(0, Math.max(0, text.indexOf(character))));
+    return new EncodingError(this.#file, line, `${cause}: save the file as UTF-8`);
+  }
+
+  #lineAfter(text: string): number {
+    return this.#line + text.split(lineEnding).length - 1;
+  }
 }

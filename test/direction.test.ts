@@ -21,7 +21,7 @@ const product = [...raft, ...adapters, ...served];
 
 /** Enforces the table of modules in the architecture overview. */
 const modules: Readonly<Record<string, Module>> = {
-  runtime: { imports: [] },
+  runtime: { imports: [], packages: ["@exodus/bytes"] },
   proto: { imports: [], packages: ["@msgpack/msgpack"] },
   legacy: { imports: [] },
   "raft/core": { imports: [], packages: ["@msgpack/msgpack"] },
@@ -33,7 +33,7 @@ const modules: Readonly<Record<string, Module>> = {
   "router/routing": { imports: ["transport"] },
   "router/http": {
     imports: ["router/routing", "transport"],
-    packages: ["ajv", "fastify", "prom-client", "@msgpack/msgpack"],
+    packages: ["ajv", "fastify", "negotiator", "prom-client", "@msgpack/msgpack"],
   },
   "router/compat": {
     imports: ["router/routing", "router/http", "transport"],
@@ -53,16 +53,27 @@ const modules: Readonly<Record<string, Module>> = {
     ],
   },
   node: { imports: [...product, "client"], packages: ["fastify", "prom-client"] },
-  backup: { imports: [], packages: ["minio", "age-encryption", "@aws-sdk/credential-provider-node"] },
+  backup: {
+    imports: [],
+    packages: ["minio", "age-encryption", "@aws-sdk/credential-provider-node", "prom-client"],
+  },
   cli: {
     imports: [...adapters, "client", "node", "backup"],
-    packages: ["pino", "@peculiar/x509", "reflect-metadata", "csv-parse", "@streamparser/json", "ioredis"],
+    packages: [
+      "pino",
+      "@exodus/bytes",
+      "@peculiar/x509",
+      "reflect-metadata",
+      "csv-parse",
+      "@streamparser/json",
+      "ioredis",
+    ],
   },
   sim: {
     imports: [...product, "client", "node", "backup"],
     packages: ["light-my-request", "lua-redis-wasm"],
   },
-  web: { imports: ["client"], packages: ["preact", "uplot", "vite"] },
+  web: { imports: ["client"], packages: ["diff", "preact", "uplot", "vite"] },
   bench: {
     imports: [...product, "client", "node", "sim", "test"],
     packages: ["commander", "@msgpack/msgpack", "etcd3", "mongodb", "age-encryption"],

@@ -1,5 +1,5 @@
 import { linesOf } from "#proto/responses";
-import type { TextLine } from "#runtime";
+import type { TextLine } from "#runtime/text";
 import { BackupError } from "./errors.ts";
 import type { TemporaryFile, TemporaryFiles } from "./files.ts";
 

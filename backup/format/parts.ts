@@ -1,7 +1,8 @@
 import { createHash } from "node:crypto";
 import { isName, type Partition } from "#proto";
 import { asDocument, type Document, documentsOf, plainText, shardBoundText } from "#proto/responses";
-import { plural, type TextLine } from "#runtime";
+import { plural } from "#runtime";
+import type { TextLine } from "#runtime/text";
 import { BackupError } from "../base/errors.ts";
 import { type Configuration, isConfiguration } from "./configuration.ts";
 import { InvalidRow, parseRow, type Row } from "./rows.ts";

@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { asDocument, documentsOf, plainText } from "#proto/responses";
-import { decodeLines, decodeText, type TextLine } from "#runtime";
+import { decodeLines, decodeText, type TextLine } from "#runtime/text";
 import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";

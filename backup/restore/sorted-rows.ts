@@ -4,7 +4,7 @@
  */
 
 import { bytesOf } from "#proto/responses";
-import type { TextLine } from "#runtime";
+import type { TextLine } from "#runtime/text";
 import type { TemporaryFiles } from "../base/files.ts";
 import { Spool } from "../base/spool.ts";
 import { byteLength, type JsonBytes } from "../format/rows.ts";

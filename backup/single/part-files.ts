@@ -3,7 +3,8 @@
  * @module
  */
 import { join } from "node:path";
-import { decodeLines, TextError } from "#runtime";
+import { TextError } from "#runtime";
+import { decodeLines } from "#runtime/text";
 import { BackupError } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
 import type { CheckedPart } from "../format/part-copy.ts";

@@ -27,7 +27,8 @@ export function tlsReader(
     for (const [name, setting] of Object.entries(flags)) {
       const path = values.get(setting);
       if (path === undefined) continue;
-      const { decodePem, TextError } = await import("#runtime");
+      const { TextError } = await import("#runtime");
+      const { decodePem } = await import("#runtime/text");
       try {
         found[name] = Buffer.from(decodePem(path, await io.readFile(path)));
       } catch (error) {

@@ -1,4 +1,5 @@
-import { decodeText, parseSavedJson, TextError } from "#runtime";
+import { parseSavedJson, TextError } from "#runtime";
+import { decodeText } from "#runtime/text";
 import { type ConfigFile, isPlainObject, UsageError } from "./setting.ts";
 
 /**

@@ -42,6 +42,16 @@ it.each([
   expect(resolve([url], { flags: new Map([["url", [given]]]), environment: {} }, []).get(url)).toEqual(want);
 });
 
+it("a word that starts with a dash and a digit is an argument, or the value of a flag", () => {
+  expect(parseArguments(["put", "-1-a", "--content-type", "-2", "-1e-5", "--json"], commands)).toMatchObject({
+    args: ["-1-a", "-1e-5"],
+    flags: new Map([
+      ["content-type", ["-2"]],
+      ["json", ["true"]],
+    ]),
+  });
+});
+
 it("help is also a command", () => {
   expect(parseArguments(["help"], commands)).toEqual({ kind: "help" });
   const command = commands.find(({ name }) => name === "get");

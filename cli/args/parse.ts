@@ -1,3 +1,4 @@
+import { parseArgs } from "node:util";
 import type { Command } from "../command.ts";
 import { type FlagTexts, UsageError } from "./setting.ts";
 
@@ -15,7 +16,7 @@ export type ParsedArguments =
     };
 
 /**
- * Parses a command line. A library for this would take longer to load than `kvorum get` takes to run.
+ * Parses a command line.
  * @throws UsageError that names the invalid argument
  */
 export function parseArguments(argv: readonly string[], commands: readonly Command[]): ParsedArguments {
@@ -30,16 +31,17 @@ export function parseArguments(argv: readonly string[], commands: readonly Comma
   const args: string[] = [];
   const flags = new Map<string, string[]>();
   let passed: readonly string[] = [];
-  for (let word = words.shift(); word !== undefined; word = words.shift()) {
-    if (word === "--") {
-      if (command.passes) passed = words;
-      else args.push(...words);
+  for (const token of tokensOf(command, words)) {
+    const word = words[token.index] ?? "";
+    if (token.kind === "option-terminator" && command.passes) {
+      passed = words.slice(token.index + 1);
       break;
     }
+    if (token.kind === "positional") args.push(word);
+    if (token.kind !== "option") continue;
     if (isHelp(word)) return { kind: "help", command };
-    // `-5` and `-` are arguments, not flags.
-    if (/^-\D/.test(word)) readFlag(command, word, words, flags);
-    else args.push(word);
+    const [flag, text] = readFlag(command, token, words);
+    flags.set(flag, [...(flags.get(flag) ?? []), text]);
   }
   checkArguments(command, args);
   return { kind: "run", command, args, flags, passed };
@@ -54,26 +56,37 @@ function isHelp(word: string): boolean {
   return word === "--help" || word === "-h";
 }
 
-/** Reads `--flag VALUE`, `--flag=VALUE`, `--switch` or `--no-switch`. Takes a separate value from `words`. */
+/** Strict mode would reject a value that starts with a dash, and its errors would repeat a password. */
+function tokensOf({ settings }: Command, words: readonly string[]) {
+  const withValue = settings.filter(({ value }) => value !== undefined);
+  const options = Object.fromEntries(withValue.map(({ flag }) => [flag, { type: "string" } as const]));
+  // `-5` is an argument, but would be parsed as a short flag. The caller finds each word by its index.
+  const args = words.map((word) => (/^-\d/.test(word) ? "number" : word));
+  return parseArgs({ args, options, strict: false, tokens: true }).tokens;
+}
+
+/** Reads `--flag VALUE`, `--flag=VALUE`, `--switch` or `--no-switch`. */
 function readFlag(
   { name, settings }: Command,
-  word: string,
-  words: string[],
-  flags: Map<string, string[]>,
-): void {
-  const [, no, flag, joined] = /^--(no-)?([^=]+)(?:=(.*))?$/s.exec(word) ?? [];
+  token: Extract<ReturnType<typeof tokensOf>[number], { kind: "option" }>,
+  words: readonly string[],
+): [flag: string, text: string] {
+  const [word = "", next] = words.slice(token.index);
+  const flag = token.rawName.replace(/^--(?:no-)?/, "");
+  const isNegated = token.rawName.startsWith("--no-");
   const setting = settings.find((each) => each.flag === flag);
-  if (setting === undefined || (no !== undefined && (setting.value !== undefined || joined !== undefined)))
+  if (setting === undefined || (isNegated && (setting.value !== undefined || token.inlineValue)))
     throw new UsageError(`${name}: unknown flag ${withoutPassword(word)}: see kvorum ${name} --help`);
+  if (token.inlineValue) return [flag, token.value];
+  if (setting.value === undefined) return [flag, String(!isNegated)];
+  if (next === undefined) throw new UsageError(`${name}: --${flag} needs a value: ${setting.value}`);
   // In `--id $UNSET --if-absent`, the shell drops the value, and the next flag would be lost in its place.
-  const next = /^--(?:no-)?([^=]+)/.exec(words[0] ?? "")?.[1];
-  if (joined === undefined && setting.value !== undefined && settings.some((each) => each.flag === next))
+  const nextFlag = /^--(?:no-)?([^=]+)/.exec(next)?.[1];
+  if (settings.some((each) => each.flag === nextFlag))
     throw new UsageError(
-      `${name}: --${flag} needs a value, but the flag --${next} follows; if that is the value, join them with =`,
+      `${name}: --${flag} needs a value, but the flag --${nextFlag} follows; if that is the value, join them with =`,
     );
-  const text = joined ?? (setting.value === undefined ? String(no === undefined) : words.shift());
-  if (text === undefined) throw new UsageError(`${name}: --${flag} needs a value: ${setting.value}`);
-  flags.set(setting.flag, [...(flags.get(setting.flag) ?? []), text]);
+  return [flag, next];
 }
 
 function checkArguments(command: Command, args: readonly string[]): void {

@@ -5,7 +5,7 @@
 import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { parseTokenLines } from "#proto";
-import { decodeText } from "#runtime";
+import { decodeText } from "#runtime/text";
 import { parseConfigFile } from "../args/config-file.ts";
 import * as set from "../args/flags.ts";
 import { resolve } from "../args/setting.ts";
@@ -98,11 +98,7 @@ export function planAdditions(
       own !== undefined && own === zone ? ["nats_prefer"] : [],
     );
     const file = join(dir, path, "nats-server.conf");
-    const text = withNatsUsers(
-      decodeText(file, readFileSync(file), /#/),
-      cluster.name,
-      added.map(natsUserOf),
-    );
+    const text = withNatsUsers(decodeText(file, readFileSync(file)), cluster.name, added.map(natsUserOf));
     if (text === undefined) unchanged.push(file);
     else edit(`${path}/nats-server.conf`, `${text}\n`);
   }

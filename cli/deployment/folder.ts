@@ -13,8 +13,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { parseTokenLines, tokenComment } from "#proto";
-import { decodePem, decodeText } from "#runtime";
+import { parseTokenLines } from "#proto";
+import { decodePem, decodeText } from "#runtime/text";
 import { certificatesOf } from "#transport";
 import { parseConfigFile } from "../args/config-file.ts";
 import * as set from "../args/flags.ts";
@@ -175,7 +175,7 @@ export function readCluster(dir: string): Cluster {
     authority,
     trusted: readAuthorities(join(dir, "ca.pem")),
     routeSecret,
-    tokens: `${decodeText(tokenFile, readFileSync(tokenFile), tokenComment).trimEnd()}\n`,
+    tokens: `${decodeText(tokenFile, readFileSync(tokenFile)).trimEnd()}\n`,
     settings: Object.fromEntries(
       Object.entries(first.keys).filter(([key]) => !uninheritedKeys.includes(key)),
     ),

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import type { MetricValues, TlsIdentity } from "#router/http";
-import { decodePem } from "#runtime";
+import { decodePem } from "#runtime/text";
 import { authorityExpiryMs, identityExpiryMs, type NatsAccess } from "#transport";
 
 /**

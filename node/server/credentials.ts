@@ -1,8 +1,8 @@
 import { readFile } from "node:fs/promises";
 import { createSecureContext } from "node:tls";
-import { tokenComment } from "#proto";
 import { parseTokenFile, type TlsIdentity, type TokenRule } from "#router/http";
-import { decodePem, decodeText, type Logger } from "#runtime";
+import type { Logger } from "#runtime";
+import { decodePem, decodeText } from "#runtime/text";
 import { authoritiesProblem, identityProblem } from "#transport";
 import type { ServerOptions } from "../config/options.ts";
 
@@ -68,7 +68,7 @@ function tlsProblem(files: TlsFiles, tls: TlsIdentity, wallMs: number): string |
 }
 
 async function readTokens(path: string, read: Read): Promise<TokenRule[]> {
-  const rules = parseTokenFile(decodeText(path, await read(path), tokenComment));
+  const rules = parseTokenFile(decodeText(path, await read(path)));
   if (typeof rules === "string") throw new Error(`the token file ${path}: ${rules}`);
   return rules;
 }

@@ -77,7 +77,8 @@ async function bundle(entry, output, plugins, omitsUnused = false) {
         // A busy machine is no reason for a warning.
         checks: { pluginTimings: false },
         external: (specifier) => isPackage(specifier) || specifier in (output.paths ?? {}),
-        ...(omitsUnused ? { treeshake: { moduleSideEffects: false } } : {}),
+        // A test cluster decodes no file, and Jest could not require the ES modules of @exodus/bytes.
+        treeshake: { moduleSideEffects: omitsUnused ? false : (id) => !id.startsWith("@exodus/bytes") },
         output: {
           ...output,
           format: "cjs",

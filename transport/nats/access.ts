@@ -13,7 +13,8 @@ import {
   tokenAuthenticator,
   usernamePasswordAuthenticator,
 } from "@nats-io/transport-node";
-import { type Clock, decodePem, decodeText, type Logger } from "#runtime";
+import type { Clock, Logger } from "#runtime";
+import { decodePem, decodeText } from "#runtime/text";
 import { authoritiesProblem, identityProblem } from "./certificates.ts";
 
 /** Secrets are passed in files, because all local users can see arguments, and they end up in logs. */

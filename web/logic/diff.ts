@@ -2,6 +2,7 @@
  * Compares two values line by line, in bounded time and with a bounded result.
  * @module
  */
+import { diffArrays } from "diff";
 import { utf8Of } from "#client/internal";
 import type { Content } from "../api/types.ts";
 import { visible } from "./keys.ts";
@@ -44,44 +45,14 @@ export function diffOf(before: Content | null, after: Content | null): Diff {
 }
 
 /**
- * A shortest edit script, by Myers' greedy algorithm.
+ * A shortest edit script.
  * @returns undefined if it has more than `editsMax` edits
  */
 export function diffLines(a: readonly string[], b: readonly string[]): Line[] | undefined {
-  /** A path through `a` and `b` that ends with an edit, if it has a `previous`, and then equal lines. */
-  type Path = { readonly x: number; readonly y: number; readonly equal: number; readonly previous?: Path };
-  const extend = (x: number, y: number, previous?: Path): Path => {
-    let equal = 0;
-    while (x + equal < a.length && a[x + equal] === b[y + equal]) equal += 1;
-    return { x: x + equal, y: y + equal, equal, ...(previous && { previous }) };
-  };
-  // After n edits, `paths[i]` is the furthest path with i removals and n - i additions.
-  let paths = [extend(0, 0)];
-  let end: Path | undefined;
-  for (;;) {
-    end = paths.find(({ x, y }) => x === a.length && y === b.length);
-    if (end !== undefined) break;
-    if (paths.length > editsMax) return undefined;
-    const last = paths;
-    paths = [...last, undefined].flatMap((above, i) => {
-      const left = last[i - 1];
-      if (above !== undefined && (left === undefined || left.x < above.x))
-        return extend(above.x, above.y + 1, above);
-      return left === undefined ? [] : extend(left.x + 1, left.y, left);
-    });
-  }
-  const lines: Line[] = [];
-  for (; end !== undefined; end = end.previous) {
-    const { x, equal, previous }: Path = end;
-    for (let i = 1; i <= equal; i++) lines.push({ kind: "same", text: a[x - i] ?? "" });
-    if (previous === undefined) continue;
-    const isAdded = previous.x === x - equal;
-    lines.push({
-      kind: isAdded ? "added" : "removed",
-      text: (isAdded ? b[previous.y] : a[previous.x]) ?? "",
-    });
-  }
-  return lines.reverse();
+  return diffArrays([...a], [...b], { maxEditLength: editsMax })?.flatMap(({ added, removed, value }) => {
+    const kind = added ? "added" : removed ? "removed" : "same";
+    return value.map((text): Line => ({ kind, text }));
+  });
 }
 
 function folded(lines: readonly Line[]): Row[] {

@@ -3,7 +3,8 @@
  * @module
  */
 import { isUrl, type Keyring, openStore, parseKeyFile, type Store } from "#backup";
-import { decodePem, TextError } from "#runtime";
+import { TextError } from "#runtime";
+import { decodePem } from "#runtime/text";
 import { UsageError } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
 import { openInput, readAll } from "../data/input.ts";

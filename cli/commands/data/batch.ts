@@ -1,4 +1,5 @@
-import { decodeText, parseSavedJson, TextError } from "#runtime";
+import { parseSavedJson, TextError } from "#runtime";
+import { decodeText } from "#runtime/text";
 import { newAction } from "../../api/action.ts";
 import { openApi } from "../../api/api.ts";
 import { asDocument, type Document, documentsOf, print } from "../../api/documents.ts";

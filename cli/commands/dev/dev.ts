@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { parseTokenLines, tokenComment } from "#proto";
-import { decodeText } from "#runtime";
+import { parseTokenLines } from "#proto";
+import { decodeText } from "#runtime/text";
 import { startNatsServer } from "#transport";
 import { type Action, withActions } from "../../args/actions.ts";
 import { firstHistoryOf } from "../../args/first-history.ts";
@@ -105,7 +105,7 @@ function dataDirOf(values: Values): string | undefined {
 function adminToken(path: string): string {
   let text: string;
   try {
-    text = decodeText(path, readFileSync(path), tokenComment);
+    text = decodeText(path, readFileSync(path));
   } catch (error) {
     throw new UsageError(`--token-file: ${error instanceof Error ? error.message : String(error)}`);
   }

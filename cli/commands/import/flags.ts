@@ -26,7 +26,7 @@ export const encoding: Setting<string> = textSetting(
   {
     flag: "encoding",
     value: "NAME",
-    help: "encoding of the file, such as windows-1252 (default: UTF-8 or UTF-16, detected)",
+    help: "encoding of the file, such as windows-1252 (default: UTF-8); a byte order mark overrides it",
   },
   (text) =>
     isEncoding(text)

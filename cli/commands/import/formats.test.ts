@@ -129,6 +129,12 @@ it.each([
     `${pairs} --encoding windows-1252`,
     { josé: "€ “a”" },
   ],
+  [
+    "UTF-16 without a mark",
+    Buffer.from("id,name\né,€", "utf16le"),
+    `${pairs} --encoding utf-16le`,
+    { é: "€" },
+  ],
   ["NDJSON in Windows-1252", latin1('{"key":"\xe9","value":"\x80"}'), "--encoding cp1252", { é: "€" }],
   [
     "a byte order mark despite --encoding",
@@ -173,7 +179,7 @@ it.each([
   ["without --limit", etcd.replace('"count"', '"more":true,"count"'), ""],
   ["without --keys-only", keysOnly, ""],
   ["without --keys-only", keysOnly.repeat(300), "--stream"],
-  ["line 13: not UTF-8, perhaps Windows-1252", latin1(consul), ""],
+  ["line 13: not UTF-8", latin1(consul), ""],
   ["gzip data is damaged", gzipSync(etcd).subarray(0, -4), ""],
   ["Redis RDB file: start redis-server", "REDIS0011", ""],
   ["etcd snapshot", latin1(`${"\0".repeat(16)}\xed\xda\x0c\xed`), ""],
@@ -233,6 +239,7 @@ it.each([
   ['"id" is empty; if this last row is not data', "name,id\na,1\nSumme,", pairs],
   ["--encoding windows-1252", latin1("id,name\njos\xe9,a"), pairs],
   ["--encoding windows-1252", latin1('{"key":"\xe9","value":""}'), ""],
+  ["--encoding utf-16le", Buffer.from("id,name\nu1,a", "utf16le"), pairs],
   ["line 2: not shift_jis", latin1("id,name\n\x81 ,a"), `${pairs} --encoding shift_jis`],
   [
     `record 1: "key" is missing among "id": to store each whole record under its "id", convert the file with jq -c '.[] | {`,

@@ -1,5 +1,5 @@
 import { Spool } from "#backup";
-import { EncodingError } from "#runtime";
+import { EncodingError } from "#runtime/text";
 import { basePath } from "../../api/keys.ts";
 import { dryRun, keyspace, stream } from "../../args/flags.ts";
 import type { Run } from "../../command.ts";
@@ -50,7 +50,7 @@ export const importRows: Run = async (context) => {
     }
   } catch (error) {
     if (error instanceof EncodingError)
-      error.message += ", or name its encoding, as in --encoding windows-1252";
+      error.message += ", or name its encoding, as in --encoding windows-1252 or --encoding utf-16le";
     throw withProgress(error, writer.describe(source?.unit));
   } finally {
     progress.hide();

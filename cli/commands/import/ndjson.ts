@@ -1,5 +1,6 @@
 import type { Input, Timers } from "#backup";
-import { decodeLines, parseSavedJson, TextError, type TextLine } from "#runtime";
+import { parseSavedJson, TextError } from "#runtime";
+import { decodeLines, type TextLine } from "#runtime/text";
 import { asDocument, type Document } from "../../api/documents.ts";
 import { plainRowOf } from "./plain-record.ts";
 import type { NumberedRow, Source } from "./source.ts";
@@ -9,12 +10,13 @@ interface LineOptions {
   /** The user has named this format, so no line is taken for another store's. */
   readonly isDeclared: boolean;
   readonly skippedFields: readonly string[];
+  readonly encoding: string | undefined;
 }
 
 /** Reads the lines of `kvorum export`. */
 export function ndjsonSource(
   { name, chunks }: Input,
-  { isDeclared, skippedFields }: LineOptions,
+  { isDeclared, skippedFields, encoding }: LineOptions,
   clock: Timers,
 ): Source {
   let isPlain = isDeclared;
@@ -47,7 +49,8 @@ export function ndjsonSource(
   }
 
   async function* rows(): AsyncIterable<NumberedRow> {
-    for await (const lines of decodeLines(name, chunks)) for (const line of lines) yield parse(line);
+    for await (const lines of decodeLines(name, chunks, encoding))
+      for (const line of lines) yield parse(line);
   }
   return { name, unit: "line", rows: rows() };
 }

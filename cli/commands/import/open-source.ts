@@ -1,6 +1,7 @@
 /** Chooses the reader. Each third-party parser or client is loaded only for its own format. @module */
 import type { Timers } from "#backup";
-import { decodeChunks, encodingOf, TextError } from "#runtime";
+import { TextError } from "#runtime";
+import { decodeChunks, decodeHead } from "#runtime/text";
 import { file, keyspace } from "../../args/flags.ts";
 import { parseAddress, UsageError, type Values } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
@@ -8,7 +9,6 @@ import { openInput } from "../data/input.ts";
 import { encoding, format, redisTlsSettings, skipFields, tableSettings } from "./flags.ts";
 import { ndjsonSource } from "./ndjson.ts";
 import { type Notes, rejectFlags, type Source, type TextInput } from "./source.ts";
-import { transcoded } from "./transcode.ts";
 import { headBytes, type PeekedInput, unpack } from "./unpack.ts";
 
 /** @throws UsageError, TextError */
@@ -22,13 +22,13 @@ export async function openSource(context: Context, clock: Timers, notes: Notes):
     return (await import("./redis.ts")).redisSource(context, path, clock, notes);
   }
   rejectFlags(values, redisTlsSettings, "a file");
-  const unpacked = await openFile(context, path);
-  const label = values.get(encoding);
-  const input = label === undefined ? unpacked : await transcoded(unpacked, label, notes);
+  const input = await openFile(context, path);
   const { name } = input;
-  const detected = encodingOf(name, input.head);
-  const head = new TextDecoder(detected).decode(input.head);
-  const text = { name, head, chunks: decodeChunks(name, input.chunks, detected) };
+  const label = values.get(encoding);
+  const head = decodeHead(name, input.head, label);
+  if (label !== undefined && isChangedUtf8(input.head, head))
+    notes.warn(`${name} looks like UTF-8, whose characters --encoding ${label} changes`);
+  const text = { name, head, chunks: decodeChunks(name, input.chunks, label) };
   if (input.head.length < headBytes && head.trim() === "" && !notes.allows("empty"))
     throw new TextError(
       name,
@@ -41,7 +41,7 @@ export async function openSource(context: Context, clock: Timers, notes: Notes):
   rejectFlags(values, tableSettings, `--format ${given}`);
   const skippedFields = values.get(skipFields, []);
   if (syntax === "lines")
-    return ndjsonSource(input, { isDeclared: given === "kvorum", skippedFields }, clock);
+    return ndjsonSource(input, { isDeclared: given === "kvorum", skippedFields, encoding: label }, clock);
   const hasKeyspace = values.get(keyspace) !== undefined;
   return (await import("./json.ts")).jsonSource(
     text,
@@ -49,6 +49,13 @@ export async function openSource(context: Context, clock: Timers, notes: Notes):
     clock,
     notes,
   );
+}
+
+/** Text in another encoding is almost never valid UTF-8, unless it is all ASCII. */
+function isChangedUtf8(head: Uint8Array, decoded: string): boolean {
+  // The head may end inside a character.
+  const text = new TextDecoder().decode(head, { stream: true });
+  return /\P{ASCII}/u.test(text) && !text.includes("\ufffd") && !text.startsWith(decoded);
 }
 
 async function openFile(context: Context, path: string | undefined): Promise<PeekedInput> {

@@ -53,7 +53,7 @@ export async function unpack(input: Input): Promise<PeekedInput> {
   return plain;
 }
 
-export async function peek({ name, chunks }: Input): Promise<PeekedInput> {
+async function peek({ name, chunks }: Input): Promise<PeekedInput> {
   const iterator = chunks[Symbol.asyncIterator]();
   const first: Uint8Array[] = [];
   let bytes = 0;

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { parseKeyFile, parseS3Url } from "#backup";
-import { decodeText } from "#runtime";
+import { decodeText } from "#runtime/text";
 import { fileKey, plainDuration, type Setting, UsageError, type Values } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
 import { type Host, parseHost } from "../../deployment/hosts.ts";
@@ -106,7 +106,7 @@ async function readKeys({ values }: Context): Promise<string | undefined> {
   try {
     const bytes = readFileSync(path);
     await parseKeyFile(path, bytes);
-    return `${decodeText(path, bytes, /#/).trimEnd()}\n`;
+    return `${decodeText(path, bytes).trimEnd()}\n`;
   } catch (error) {
     throw error instanceof Error ? new UsageError(`--${encryptionKeyFile.flag}: ${error.message}`) : error;
   }

@@ -21,6 +21,13 @@ export async function loadServer(): Promise<Server> {
   const run = compileFunction(readFileSync(filename, "utf8"), ["exports", "require", "bundleUrl"], {
     filename,
   });
-  run(exports, createRequire(filename), bundleUrl.href);
+  // This dependency has only ES modules, which Node 22 can require only from 22.12.
+  const encoding = await import("@exodus/bytes/encoding.js");
+  const require = createRequire(filename);
+  run(
+    exports,
+    (name: string) => (name === "@exodus/bytes/encoding.js" ? encoding : require(name)),
+    bundleUrl.href,
+  );
   return exports as Server;
 }

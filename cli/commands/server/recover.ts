@@ -15,7 +15,8 @@ import {
   timeOf,
 } from "#node/recovery";
 import { buildTooOldError, decode, encode, supportedClusterVersion } from "#proto";
-import { decodeText, parseSavedJson, realClock, silentLogger, TextError } from "#runtime";
+import { parseSavedJson, realClock, silentLogger, TextError } from "#runtime";
+import { decodeText } from "#runtime/text";
 import { checkFormat, openDataDirectory, StorageError, withSoundStore } from "#storage";
 import { asDocument, print } from "../../api/documents.ts";
 import { plan as planSetting, survey as surveySetting } from "../../args/flags.ts";

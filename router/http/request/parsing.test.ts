@@ -166,6 +166,8 @@ describe("Accept", () => {
     { accept: "application/json;q=0.1, text/*;q=0.5", want: "text/event-stream" },
     { accept: "text/html, */*;q=0.1", want: "application/json" },
     { accept: "application/json;q=0, */*", want: "text/event-stream" },
+    { accept: "text/event-stream, */*", want: "text/event-stream" },
+    { accept: "application/json;v=2;q=0.1, text/event-stream;charset=utf-8", want: "text/event-stream" },
     { accept: "image/png", want: undefined },
     { accept: "", want: undefined },
     { accept: "APPLICATION/JSON; charset=utf-8", want: "application/json" },

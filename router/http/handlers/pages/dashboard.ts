@@ -3,7 +3,7 @@ import { gunzipSync } from "node:zlib";
 import { type ApiType, describeSettings } from "#proto";
 import { Problem } from "../../api/problem.ts";
 import { authorise, authoriseLevel, fullPermissions } from "../../auth/access.ts";
-import { negotiate, weightOfCoding } from "../../request/accept.ts";
+import { acceptedCodings, negotiate } from "../../request/accept.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import { readStaticFile } from "./static-file.ts";
 import { type ClusterTop, topFor } from "./top.ts";
@@ -169,8 +169,9 @@ export class DashboardHandlers {
   }
 
   async #send(exchange: Exchange, name: string, head: string): Promise<void> {
-    const accepted = String(exchange.headers["accept-encoding"] ?? "");
-    const coding = ["br", "gzip"].find((offered) => weightOfCoding(accepted, offered) > 0);
+    // Browsers list gzip first, but Brotli is smaller.
+    const accepted = acceptedCodings(exchange, ["br", "gzip"]);
+    const coding = accepted.includes("br") ? "br" : accepted[0];
     const path = join(this.#dashboard.folder, `${name}.${coding === "br" ? "br" : "gz"}`);
     const bytes = await readStaticFile(path).catch((error: NodeJS.ErrnoException) => {
       throw error.code === "ENOENT" ? noSuchFile() : error;
