@@ -26,11 +26,8 @@ import { reachedFrom, withoutAliases } from "./modules.mjs";
 /** Programs that the command starts by path, so that no import leads to them. */
 const programs = ["dist/bench/demo/main.js", "dist/bench/load/once.js", "dist/cli/commands/lock/starter.js"];
 
-/** Users' service units and copies of install.sh name these paths, so they must not move. */
-const launchers = {
-  "dist/node/main.js": "../cli/main.js",
-  "dist/storage/rocks/rocks-install.js": "../../cli/commands/server/write-code-cache.js",
-};
+/** Users' service units name this path, so it must not move. */
+const launcher = "dist/node/main.js";
 
 /** What the compiler does not copy: the scripts that `kvorum init` writes, and licences. */
 const copied = ["cli/deployment/scripts/deploy.sh", "cli/deployment/scripts/install.sh", rocksLicences];
@@ -46,14 +43,12 @@ const manifest = JSON.parse(read("package.json"));
 /** @type {Manifest} */
 const clientManifest = JSON.parse(read(`${clientPackage}/package.json`));
 
-for (const [file, target] of Object.entries(launchers)) {
-  write(file, `#!/usr/bin/env node\nimport "${target}";\n`);
-  chmodSync(file, 0o755);
-}
+write(launcher, '#!/usr/bin/env node\nimport "../cli/main.js";\n');
+chmodSync(launcher, 0o755);
 for (const file of copied) write(`dist/${file}`, read(file));
 write("dist/storage/rocks/thread-script.js", await threadModule("dist/storage/rocks/thread-main.js"));
 
-const modules = reachedFrom([...entriesOf(manifest), ...Object.keys(launchers), ...programs]);
+const modules = reachedFrom([...entriesOf(manifest), launcher, ...programs]);
 const bundles = [await bundleServer(), await bundleTesting(), ...(await assembleLua())];
 const commonJs = assembleClient();
 const testingTypes = reachedFrom(["dist/sim/kit/mod.d.ts"], (file) => !file.startsWith("dist/sim/"));

@@ -204,10 +204,6 @@ describe("the package as it is packed", () => {
     expect(dead).toEqual([]);
   });
 
-  it("has the program that the install.sh of each release runs", async () => {
-    expect(await run(process.execPath, [join(installed, "dist/storage/rocks/rocks-install.js")])).toBe("");
-  });
-
   it("runs a test cluster where require cannot load an ES module, as in Jest", async () => {
     const code = `require("kvorum/testing").startTestCluster({ nodes: 1, shards: 1 }).then(async (cluster) => {
       const kv = cluster.client();
