@@ -28,6 +28,6 @@ export type OverloadMechanism = (typeof overloadMechanisms)[number];
 export interface TooBusy {
   readonly kind: "too_busy";
   readonly detail: string;
-  /** Absent in the response of an earlier release. */
+  /** Absent if the replica names no mechanism, or one that this release does not know. */
   readonly rejectedBy?: OverloadMechanism;
 }

@@ -99,7 +99,6 @@ export const adminSchemas = {
       shard_clocks: { $ref: "#/components/schemas/ShardClocks" },
       idempotency: { $ref: "#/components/schemas/IdempotencyRetention" },
       archives: {
-        description: "Absent below cluster version 7",
         type: "array",
         items: { $ref: "#/components/schemas/Archive" },
       },
@@ -337,7 +336,7 @@ export const adminSchemas = {
         properties: { round_trip_ms: { type: "integer" }, peers_round_trip_ms: { type: "integer" } },
       },
       disk: {
-        description: "Not in lists. Null if the node does not respond, or below cluster version 5",
+        description: "Not in lists. Null if the node does not respond",
         anyOf: [{ $ref: "#/components/schemas/DiskUsage" }, { type: "null" }],
       },
       compaction: {

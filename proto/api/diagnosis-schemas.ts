@@ -58,7 +58,7 @@ export const diagnosisSchemas = {
         items: { $ref: "#/components/schemas/SlowRequest" },
       },
       missing: {
-        description: "The processes that did not respond. Below cluster version 6, these are all others",
+        description: "The processes that did not respond",
         type: "array",
         items: { type: "string" },
       },

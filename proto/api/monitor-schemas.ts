@@ -44,8 +44,7 @@ export const monitorSchemas = {
         },
       },
       missing: {
-        description:
-          "The processes that did not respond. From cluster version 6, their earlier samples still count. Below version 5, these are all other nodes",
+        description: "The processes that did not respond. Their earlier samples still count",
         type: "array",
         items: { type: "string" },
       },
@@ -79,7 +78,7 @@ export const monitorSchemas = {
         items: { type: "string" },
       },
       missing: {
-        description: "The nodes without a view. Below cluster version 5, these are all other nodes",
+        description: "The nodes without a view",
         type: "array",
         items: { type: "string" },
       },

@@ -12,8 +12,7 @@ export const scrubSchemas = {
     },
   },
   ScrubSummary: {
-    description:
-      "Counts all shards, with the internal ones and placement, which is shard 0. Needs cluster version 8",
+    description: "Counts all shards, with the internal ones and placement, which is shard 0",
     type: "object",
     required: ["ok", "unchecked", "mismatch", "overdue", "oldest_age_ms"],
     properties: {

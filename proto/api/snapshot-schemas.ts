@@ -41,7 +41,7 @@ export const snapshotSchemas = {
     properties: {
       id: {
         description:
-          "The snapshot's id. If that has over 256 characters, predates cluster version 6 or reaches none of the shards, a name that serves only to delete the snapshot",
+          "The snapshot's id. If that has over 256 characters or reaches none of the shards, a name that serves only to delete the snapshot",
         type: "string",
       },
       name: {

@@ -23,7 +23,7 @@ export const topSchemas = {
       },
       sources: { description: "The processes that responded", type: "array", items: { type: "string" } },
       missing: {
-        description: "The processes that the lists omit. Below cluster version 6, these are all others",
+        description: "The processes that the lists omit",
         type: "array",
         items: { type: "string" },
       },

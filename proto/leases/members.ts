@@ -11,7 +11,7 @@ export const leaseKeysMax = 256;
 export interface LeaseMembers {
   /** For a Consul session: how long its keys cannot be acquired after it has ended. */
   readonly lockDelayMs: number;
-  /** The number of members after the last removal of stale ones. It schedules the next removal. */
+  /** The number of members after the last removal of stale ones. Only apply reads it, to keep it (R38). */
   readonly prunedTo: number;
   /** Results of `encodeMember`, without duplicates. */
   readonly members: readonly Uint8Array[];

@@ -41,11 +41,10 @@ export type PlainOperation =
   | { readonly kind: "delete"; readonly condition?: Condition | undefined };
 
 /**
- * How a client identifies a write, beyond a transaction's `id`. A command has at most one of the three. Both
- * of these need `gates.clientSessions`.
+ * How a client identifies a write, beyond a transaction's `id`. A command has at most one of the three.
  */
 export interface ClientIdentity {
-  /** Of the commit steps only a decide may have one, from `gates.anyKeySessions` on. */
+  /** Of the commit steps only a decide may have one. */
   readonly client?: ClientWrite | undefined;
   /** A compact command's idempotency key, with the fingerprint of the equivalent transaction. */
   readonly keyed?: { readonly id: string; readonly fingerprint: Fingerprint } | undefined;
@@ -53,7 +52,7 @@ export interface ClientIdentity {
 
 export type KvOperation = ClientIdentity &
   Operation & {
-    /** Needs `gates.commitTimes`. A commit step has its own, which is stored with its part. */
+    /** A commit step has its own, which is stored with its part. */
     readonly attribution?: Attribution | undefined;
   };
 

@@ -6,7 +6,7 @@ import { type FieldReader, ProtocolError } from "../codec/msgpack.ts";
  * - `noneMatch`: the revision must not be in the list; `"any"` means that the key must be absent.
  * - `latestChangeMicros`: key history must have a change of the key with this commit time, and after it
  *   nothing but an expiry (R78). Unlike a revision, it detects a new TTL, and a put that was deleted again.
- *   It needs cluster version 6, and the compact encoding has no room for it.
+ *   The compact encoding has no room for it.
  */
 export interface Condition {
   readonly match?: "any" | readonly number[];

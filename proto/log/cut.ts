@@ -31,7 +31,7 @@ export interface CutLabel extends CutOwnership {
 export interface CutTtl {
   readonly name: string;
   readonly ttlMs: number;
-  /** Only in a release, and from `gates.cutLabels` on. */
+  /** Only in a release. */
   readonly label?: CutLabel | undefined;
 }
 

@@ -43,7 +43,7 @@ export interface HistoryLimits {
   readonly partition: Partition;
   /**
    * The version of a renewal omits its value, and the versions that precede a merge do not count towards
-   * `keepBytes`. Needs `gates.compactHistory`.
+   * `keepBytes`.
    */
   readonly isCompact?: true;
 }

@@ -8,7 +8,7 @@ export interface KeepHistory {
   readonly keepMs: number;
   /** Size limit of the history. The newest changes are retained. */
   readonly keepBytes: number;
-  /** Also records commit times and touches, for ordered feeds (R79). Needs `gates.commitTimes`. */
+  /** Also records commit times and touches, for ordered feeds (R79). */
   readonly isTimed?: boolean;
 }
 

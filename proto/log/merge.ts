@@ -41,7 +41,7 @@ export type MergeStep =
       readonly index: number;
       readonly term: number;
       readonly clockMicros: number;
-      /** The merge is void while the target has an open snapshot (R55). From cluster version 8. */
+      /** The merge is void while the target has an open snapshot (R55). */
       readonly keepsSnapshots?: true;
     }
   /** Prevents any later merge that expects the target at `version` or lower. */

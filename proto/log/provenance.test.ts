@@ -13,7 +13,7 @@ import {
 } from "./command.ts";
 import { type CommitResponse, decodeCommitResponse, encodeCommitResponse } from "./commit-response.ts";
 import { type CommitStep, decodeCommitStep, encodeCommitStep } from "./commit-step.ts";
-import { extentOf, extents, untimedStepDetail } from "./provenance.ts";
+import { extentOf, extents } from "./provenance.ts";
 import { decodeSettle, encodeSettle } from "./settle.ts";
 import { decodeNoop, encodeNoop } from "./shard-command.ts";
 import { emptyTxn, encodeTxn } from "./txn.ts";
@@ -164,11 +164,4 @@ describe("an extent", () => {
   it("ignores the slots of encoded keys", () => {
     expect(extentOf(["01a/1", "27a/2"].map(text), 2)).toBe(extentOf(["a/1", "a/2"].map(text)));
   });
-});
-
-it("the rejection of a step without a provenance keeps the text that release 406752c1 sends and compares", () => {
-  expect(untimedStepDetail).toBe(
-    "this router is below cluster version 6, which a transaction over several shards needs in a keyspace " +
-      "with key history: upgrade it",
-  );
 });

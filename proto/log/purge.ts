@@ -21,7 +21,7 @@ export interface PurgeSlice extends Purge {
 }
 
 export interface PurgeCommand extends PurgeSlice {
-  /** The values also leave the open snapshots and the change log (R120). Needs `gates.purgedCopies`. */
+  /** The values also leave the open snapshots and the change log (R120). */
   readonly erasesCopies?: boolean;
   /** With `erasesCopies`: no retry is replayed the values either (R120). Needs `gates.lastingKeys`. */
   readonly erasesResults?: boolean;

@@ -23,7 +23,7 @@ export function commandTag(bytes: Uint8Array): number {
 
 /**
  * A no-op command, which only advances the shard's clock to the timestamp of its entry (R24).
- * @param floorMicros - a time that the clock must reach too. Needs `gates.commitTimes`.
+ * @param floorMicros - a time that the clock must reach too.
  */
 export function encodeNoop(floorMicros?: number): Uint8Array {
   return encode(floorMicros === undefined ? [noopTag] : [noopTag, floorMicros]);

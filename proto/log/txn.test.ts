@@ -23,7 +23,6 @@ import {
   type TxnCompare,
   type TxnOp,
   txnKeys,
-  txnMinClusterVersion,
 } from "./txn.ts";
 import { decodeTxnResponse, encodeTxnResponse, type TxnResponse } from "./txn-result.ts";
 
@@ -240,16 +239,4 @@ it.each<TxnResponse>([
   },
 ])("a transaction response round-trips: $kind", (response) => {
   expect(decodeTxnResponse(encodeTxnResponse(response))).toEqual(response);
-});
-
-it("R11: a transaction that earlier builds cannot read needs a later cluster version", () => {
-  const key = Buffer.from("a");
-  const since = (part: Partial<Txn>): number =>
-    txnMinClusterVersion({ ...emptyTxn, then: [{ kind: "get", key }], ...part });
-  expect(since({})).toBe(4);
-  expect(since({ mode: "best_effort" })).toBe(4);
-  expect(since({ else: [{ kind: "mark", key }] })).toBe(5);
-  const put = { kind: "put", key, value: key, contentType: "" } as const;
-  expect(since({ else: [{ ...put, lease: undefined }] })).toBe(4);
-  expect(since({ else: [{ ...put, lease: "a" }] })).toBe(5);
 });

@@ -97,17 +97,15 @@ it.each([
 });
 
 it.each([
-  ["set", false, "9390919601c4016bc40176b86170706c69636174696f6e2f6f637465742d73747265616dc0c090"],
-  ["set", true, "9390919706c4016bc40176b86170706c69636174696f6e2f6f637465742d73747265616d9102c0c090"],
+  ["set", "9390919706c4016bc40176b86170706c69636174696f6e2f6f637465742d73747265616d9102c0c090"],
   [
     "lock",
-    true,
     "9390919801c4016bc40176d9216170706c69636174696f6e2f6f637465742d73747265616d3b206c6f636b733d31c0c0" +
       "c4100123456789abcdef0123456789abcdefc390",
   ],
-] as const)("R11: the bytes of the operation of Consul's %s; with leases: %s", (verb, hasLeases, hex) => {
+] as const)("R11: the bytes of the operation of Consul's %s", (verb, hex) => {
   const behaviors = new Map([[lease, "release" as const]]);
-  const builder = new TxnBuilder([], { live: new Set([lease]), behaviors, delayed: new Set() }, hasLeases);
+  const builder = new TxnBuilder([], { live: new Set([lease]), behaviors, delayed: new Set() });
   builder.add({ verb, key: Buffer.from("k"), value: Buffer.from("v"), flags: 0n, session: lease }, 0);
-  expect(hexOf({ ...builder.build(true), if: [] })).toBe(hex);
+  expect(hexOf({ ...builder.build(), if: [] })).toBe(hex);
 });

@@ -98,7 +98,7 @@ export class ApiService implements Service {
     this.#handlers = {
       ...this.#directHandlers,
       reservations: (exchange, body) => serveReservation(exchange, body, options),
-      addresses: (exchange) => serveAddresses(exchange, cache, router.clusterVersion()),
+      addresses: (exchange) => serveAddresses(exchange, cache),
       watch: (exchange) => this.#watch.serve(exchange, new ResponseOutput(exchange, clock)),
       history: (exchange) => serveHistory(exchange, { router, nodeName }),
       undo: (exchange) => serveUndo(exchange, services),

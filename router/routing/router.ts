@@ -2,10 +2,10 @@ import {
   type AdminRequest,
   type Code,
   type GroupId,
-  hasFeature,
   keyAfter,
   type NodeId,
   noBytes,
+  previousClusterVersion,
   type TxnResolver,
   timeMicrosMax,
 } from "#proto";
@@ -52,7 +52,7 @@ import type { RouteCache } from "./core/routes/route-cache.ts";
 import { encodedIn, type KeyRange, type KeyspaceRoutes } from "./core/routes/route-map.ts";
 import { unlessStale } from "./core/routes/staleness.ts";
 import { KeyTraffic } from "./core/traffic/key-traffic.ts";
-import { attachesKeys, plainWriteOf, sessionSince, type TxnIntent, txnBytes } from "./core/txn.ts";
+import { attachesKeys, plainWriteOf, type TxnIntent, txnBytes } from "./core/txn.ts";
 import { keyspacesOf } from "./core/txn-request.ts";
 import { compactOperation } from "./core/write-identity.ts";
 import { shardOf } from "./data/bulk-writes.ts";
@@ -85,7 +85,7 @@ export interface RouterOptions {
   /** This process's node; absent in a stateless router. */
   readonly self?: NodeId;
   readonly limits?: RouterLimits;
-  /** The cluster version, which limits what may be sent to shards (R11). Default: 1. */
+  /** The cluster version, which limits what may be sent to shards (R11). Default: the previous release's. */
   readonly clusterVersion?: () => number;
   /** Why no request for data is served, while the process is behind the upgrade barrier (R141). */
   readonly barrier?: () => string | undefined;
@@ -152,7 +152,7 @@ export class Router {
 
   constructor(options: RouterOptions) {
     const { clock, random, logger, rpc, cache } = options;
-    this.clusterVersion = options.clusterVersion ?? (() => 1);
+    this.clusterVersion = options.clusterVersion ?? (() => previousClusterVersion);
     this.traffic = new KeyTraffic(random.fork("traffic"));
     this.largeReads = new ReadAdmission(clock, this.stats);
     this.context = {
@@ -176,7 +176,7 @@ export class Router {
       clusterVersion: this.clusterVersion,
       self: options.self,
     };
-    this.#watches = new Watches(this.context, this.clusterVersion);
+    this.#watches = new Watches(this.context);
     this.#relay = new Relay(this.context);
     const admin: Admin = (...request) => this.admin(...request);
     const { barrier } = options;
@@ -184,12 +184,8 @@ export class Router {
     this.#whyClosed = whyClosed;
     const keyspaces = new KeyspaceLookup(this.context, admin, whyClosed);
     this.#keyspaces = keyspaces;
-    this.snapshots = new Snapshots(this.context, {
-      clusterVersion: this.clusterVersion,
-      whyClosed,
-      keyspaces,
-    });
-    this.transactions = new Transactions(this.context, this.clusterVersion, keyspaces);
+    this.snapshots = new Snapshots(this.context, { whyClosed, keyspaces });
+    this.transactions = new Transactions(this.context, keyspaces);
     this.resolver = new Resolver(this.transactions.sender, admin);
     const { shards } = this.context;
     cache.onLeaderChange((shard) => shards.wake(shard));
@@ -258,14 +254,7 @@ export class Router {
     const full = sizeLimitFailure(this.context.cache, intent);
     if (full !== undefined) return done(this.#unlessStale(full));
     const reject = (failure: Failure): void => done({ ...failure, outcome: "not_applied" });
-    const version = this.clusterVersion();
-    if (intent.client !== undefined && version < sessionSince(intent.client)) {
-      // Another router may already know of the version, so this one must not record the write in any other
-      // way (R59).
-      const detail = `this client session needs cluster version ${sessionSince(intent.client)}`;
-      return reject(failureOf(this.stats, "unavailable", detail, noAttempts));
-    }
-    const plain = plainWriteOf(intent, version);
+    const plain = plainWriteOf(intent);
     if (plain !== undefined) {
       const bytes = overheadBytes + plain.key.length + payloadBytes(plain);
       this.#admit(intent, bytes, reject, (keyspace, timeoutMs, permit) => {
@@ -395,7 +384,6 @@ export class Router {
         unlessFenced(executed, () =>
           this.#execute({ ...write, keyspace, timeoutMs, isRebuild, requester }, false, executed),
         ),
-      hasSlices: () => hasFeature(this.clusterVersion(), "deleteSlices"),
       deleteSlice: (write, timeoutMs, deleted) => {
         this.stats.writes++;
         const reject = (failure: Failure): void => deleted({ ...failure, outcome: "not_applied" });
@@ -409,7 +397,7 @@ export class Router {
     unlessFenced(done, () => run(new RangeDelete(access, this.context, intent).run(), done));
   }
 
-  /** Deletes the versions that key history has of some keys. The caller checks for `gates.commitTimes`. */
+  /** Deletes the versions that key history has of some keys. */
   purge(intent: PurgeIntent, done: (outcome: PurgeOutcome) => void): void {
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs, permit) => {
       permit.release();
@@ -566,7 +554,7 @@ export class Router {
   }
 
   #checkPast({ descriptor }: KeyspaceRoutes, micros: number | undefined): Failure | undefined {
-    const failure = checkPast(descriptor, this.clusterVersion(), micros);
+    const failure = checkPast(descriptor, micros);
     return failure && this.#unlessStale(failure);
   }
 

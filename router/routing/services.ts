@@ -1,4 +1,4 @@
-import { hasFeature, reservationMethods, type Settings, sharedCacheMethod } from "#proto";
+import { reservationMethods, type Settings, sharedCacheMethod } from "#proto";
 import type { Rpc } from "#transport";
 import { AuditLog } from "./access/audit/audit-log.ts";
 import { Accounts } from "./access/tenants/accounts.ts";
@@ -42,25 +42,23 @@ export class Services {
 
   constructor(router: Router, { name = "router", rpc }: ServicesOptions) {
     const { context } = router;
-    const { clock, random, logger, cache, clusterVersion, self } = context;
+    const { clock, random, logger, cache, self } = context;
     const backend = backendOf(router);
     this.#router = router;
 
-    this.leases = new Leases({ ...backend, random, cache, clusterVersion });
+    this.leases = new Leases({ ...backend, random, cache });
     router.setAttacher((intent, done) => this.leases.attach(intent, done));
-    this.standby = new Standby({ ...backend, random, cache, clusterVersion });
-    this.reservations = new Reservations(context, clusterVersion);
+    this.standby = new Standby({ ...backend, random, cache });
+    this.reservations = new Reservations(context);
     rpc.serve(reservationMethods.exclude, this.reservations.exclusions.serve);
     this.cachePeers = new CachePeers(context);
     rpc.serve(sharedCacheMethod, this.cachePeers.serve);
 
-    // Below that version, the setting could not switch sharing off.
-    const isShared = (): boolean => this.#isSharingEnabled && hasFeature(clusterVersion(), "sharing");
-    const sharing = new Sharing(clock, context.inFlight, isShared);
+    const sharing = new Sharing(clock, context.inFlight, () => this.#isSharingEnabled);
     this.accounts = new Accounts(sharing, random.fork("clients"), cache);
     this.rates = new RateLimits(this.accounts, { clock, rpc, cache });
-    this.tokens = new TokenSync({ clock, logger, rpc, cache, rates: this.rates, clusterVersion, self });
-    this.audit = new AuditLog({ server: name, clock, random, logger, admin: backend.admin, clusterVersion });
+    this.tokens = new TokenSync({ clock, logger, rpc, cache, rates: this.rates, self });
+    this.audit = new AuditLog({ server: name, clock, random, logger, admin: backend.admin });
   }
 
   /** Applies the cluster's settings. */

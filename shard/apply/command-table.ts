@@ -20,10 +20,7 @@ import {
   decodeWrite,
   type ExpireCommand,
   expireTag,
-  gates,
   type HistoryLimits,
-  hasAttribution,
-  hasClientIdentity,
   historyLimitsTag,
   type IdempotencyLimits,
   idempotencyLimitsTag,
@@ -33,19 +30,14 @@ import {
   mergeTags,
   noopTag,
   operationTags,
-  type PurgeCommand,
-  precedesPurge,
   purgeTag,
-  type SettleCommand,
   scrubTag,
   settleTag,
   shortenHistoryTag,
   splitTag,
-  stepMinClusterVersion,
   type TrimVersions,
   trimVersionsTag,
   txnKeys,
-  txnMinClusterVersion,
   watermarkTag,
 } from "#proto";
 import { scrubbedRanges } from "../store/owned-rows.ts";
@@ -70,26 +62,7 @@ import { applyWrite } from "./write.ts";
 /** Merge steps are proposed by the shard's leader at placement's request. */
 const mergeStep = { read: decodeMergeStep, apply: applyMergeStep } satisfies Partial<LogCommand<MergeStep>>;
 
-function identitySince(bytes: Uint8Array): number {
-  if (precedesPurge(bytes)) return gates.purgedCopies;
-  if (hasAttribution(bytes)) return gates.commitTimes;
-  return hasClientIdentity(bytes) ? gates.clientSessions : 1;
-}
-
-function writeSince({ command, txn, step }: DecodedWrite): number {
-  if (txn !== undefined) return Math.max(identitySince(command), txnMinClusterVersion(txn));
-  if (step === undefined) return identitySince(command);
-  if (hasClientIdentity(command)) return gates.anyKeySessions;
-  return Math.max(identitySince(command), stepMinClusterVersion(step));
-}
-
-function settleSince(command: SettleCommand): number {
-  return "commitMicros" in command ? gates.commitTimes : gates.commitSteps;
-}
-
 const compactWrite = {
-  since: 1,
-  sinceOf: writeSince,
   read: checkedCommand,
   prefetch: prefetchCompact,
   writtenKeys: ({ command }) => [commandKey(command)],
@@ -98,7 +71,6 @@ const compactWrite = {
 
 /** A command whose body is decoded once, when its entry is, and serves both the dry run and apply. */
 const decodedWrite = {
-  sinceOf: writeSince,
   read: decodeWrite,
   prefetch: prefetchDecoded,
   apply: applyWrite,
@@ -125,8 +97,8 @@ function applyScrubMark(shard: ShardState, check: string, at: ApplyContext): Clo
 }
 
 /**
- * Every command that a shard's log may contain. A new command takes the next cluster version, so it is not
- * proposed until every node supports it (R11).
+ * Every command that a shard's log may contain. A new command needs a gate, so that it is not proposed until
+ * every node supports it (R11).
  */
 export const logCommands: readonly LogCommand[] = [
   { tag: operationTags.put, name: "put", ...compactWrite },
@@ -134,15 +106,13 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: operationTags.txn,
     name: "transaction",
-    since: gates.txns,
     ...decodedWrite,
     writtenKeys: ({ txn }: DecodedWrite) => (txn === undefined ? [] : txnKeys(txn)),
   },
-  { tag: operationTags.step, name: "commit step", since: gates.commitSteps, ...decodedWrite },
+  { tag: operationTags.step, name: "commit step", ...decodedWrite },
   {
     tag: operationTags.slice,
     name: "delete slice",
-    since: gates.deleteSlices,
     read: checkedCommand,
     prefetch: prefetchDeleteSlice,
     apply: applyWrite,
@@ -150,8 +120,6 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: settleTag,
     name: "settle",
-    since: gates.commitSteps,
-    sinceOf: settleSince,
     read: decodeSettle,
     prefetch: prefetchSettle,
     apply: applySettle,
@@ -159,7 +127,6 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: expireTag,
     name: "expire",
-    since: gates.txns,
     read: decodeExpire,
     prefetch: prefetchExpire,
     writtenKeys: ({ keys }: ExpireCommand) => keys.map(({ key }) => key),
@@ -168,27 +135,18 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: watermarkTag,
     name: "expiry watermark",
-    since: gates.watermark,
     read: decodeWatermark,
     apply: applyWatermark,
   },
   {
     tag: idempotencyLimitsTag,
     name: "idempotency limits",
-    since: gates.txns,
-    sinceOf: ({ separatesResults, separatesKeys, keysMax }: IdempotencyLimits) => {
-      if (keysMax !== undefined) return gates.lastingKeys;
-      if (separatesKeys === true) return gates.separateKeys;
-      return separatesResults === true ? gates.separateResults : gates.txns;
-    },
     read: decodeIdempotencyLimits,
     apply: applyIdempotencyLimits,
   },
   {
     tag: noopTag,
     name: "floor",
-    since: 1,
-    sinceOf: (floorMicros: number | undefined) => (floorMicros === undefined ? 1 : gates.commitTimes),
     read: decodeNoop,
     apply: (shard, floorMicros: number | undefined) => {
       if (floorMicros !== undefined) shard.nextTimestamp(floorMicros);
@@ -198,8 +156,6 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: historyLimitsTag,
     name: "history limits",
-    since: gates.commitTimes,
-    sinceOf: ({ isCompact }: HistoryLimits) => (isCompact ? gates.compactHistory : gates.commitTimes),
     read: decodeHistoryLimits,
     apply: (shard, limits: HistoryLimits) => {
       if (shard.frozen === undefined) shard.versions.setLimits(limits, shard.clockMicros);
@@ -209,7 +165,6 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: shortenHistoryTag,
     name: "shorten history",
-    since: gates.historyBudget,
     read: decodeShortenHistory,
     writtenKeys: () => [],
     apply: (shard, sinceMicros: number) => {
@@ -220,9 +175,6 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: trimVersionsTag,
     name: "trim versions",
-    since: gates.commitTimes,
-    sinceOf: ({ steadyMicros }: TrimVersions) =>
-      steadyMicros === undefined ? gates.commitTimes : gates.clusterClock,
     read: decodeTrimVersions,
     prefetch: (shard, { slices }: TrimVersions, rows) =>
       shard.versions.prefetchTrim(rows, shard.currentDescriptor, slices),
@@ -236,11 +188,6 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: purgeTag,
     name: "purge",
-    since: gates.commitTimes,
-    sinceOf: ({ erasesCopies, erasesResults }: PurgeCommand) => {
-      if (erasesResults) return gates.lastingKeys;
-      return erasesCopies ? gates.purgedCopies : gates.commitTimes;
-    },
     read: decodePurge,
     prefetch: prefetchPurge,
     apply: applyPurge,
@@ -248,8 +195,6 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: keepHistoryTag,
     name: "keep history",
-    since: gates.txns,
-    sinceOf: ({ isTimed }: KeepHistory) => (isTimed === true ? gates.commitTimes : gates.txns),
     read: decodeKeepHistory,
     apply: (shard, retention: KeepHistory, { tx }) => {
       shard.keepHistory(retention, tx);
@@ -259,15 +204,14 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: cutTag,
     name: "snapshot",
-    since: gates.snapshots,
     read: decodeCutCommand,
     prefetch: prefetchCut,
     apply: applyCut,
   },
-  { tag: scrubTag, name: "scrub mark", since: gates.scrub, read: decodeScrubMark, apply: applyScrubMark },
-  { tag: splitTag, name: "split", since: 1, read: decodeSplit, apply: applySplit },
-  { tag: mergeTags.freeze, name: "freeze", since: 1, ...mergeStep },
-  { tag: mergeTags.merge, name: "merge", since: 1, ...mergeStep },
-  { tag: mergeTags.seal, name: "seal", since: 1, ...mergeStep },
-  { tag: mergeTags.thaw, name: "thaw", since: 1, ...mergeStep },
+  { tag: scrubTag, name: "scrub mark", read: decodeScrubMark, apply: applyScrubMark },
+  { tag: splitTag, name: "split", read: decodeSplit, apply: applySplit },
+  { tag: mergeTags.freeze, name: "freeze", ...mergeStep },
+  { tag: mergeTags.merge, name: "merge", ...mergeStep },
+  { tag: mergeTags.seal, name: "seal", ...mergeStep },
+  { tag: mergeTags.thaw, name: "thaw", ...mergeStep },
 ];

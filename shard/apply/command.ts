@@ -10,13 +10,6 @@ export interface LogCommand<Content = unknown> {
   /** The leading tag (`commandTag`). Tags are permanent: a new format or meaning needs a new one. */
   readonly tag: number;
   readonly name: string;
-  /**
-   * The lowest cluster version at which the command may be proposed. Below it, a node might not support the
-   * command and would have to stop (R11).
-   */
-  readonly since: number;
-  /** Refines `since` for commands whose version depends on their content. */
-  sinceOf?(content: Content): number;
   /** @throws ProtocolError */
   read(bytes: Uint8Array): Content;
   /** Reads the rows that `apply` would read, and changes nothing (R101). */

@@ -20,7 +20,6 @@ import {
   ProtocolError,
   type ShardDescriptor,
   type StoredValue,
-  stepMinClusterVersion,
   type Txn,
   txnReadBytesMax,
   type Verdict,
@@ -447,11 +446,10 @@ describe("R70: the order of rejections", () => {
     expect([send("id 01", true), send("id 02", false)]).toEqual([aborted, committed]);
   });
 
-  it("R11, R12: the key of an abort keeps its bytes, needs cluster version 11, and is validated", () => {
+  it("R11, R12: the key of an abort keeps its bytes and is validated", () => {
     const step = attempt("id 01", true);
     expect(Buffer.from(encodeCommitStep(step)).toString("hex")).toMatch(/00c2a56964203031$/);
     expect(decodeCommitStep(encodeCommitStep(step))).toMatchObject({ abortId: "id 01" });
-    expect(stepMinClusterVersion(step)).toBe(11);
     expect(() => decodeCommitStep(encodeCommitStep(attempt("", true)))).toThrow(ProtocolError);
   });
 

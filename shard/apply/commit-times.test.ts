@@ -3,7 +3,6 @@ import {
   type CommitStep,
   type Decide,
   emptyTxn,
-  encodeCommand,
   encodeExpire,
   encodeHistoryLimits,
   encodeNoop,
@@ -209,36 +208,5 @@ describe("R11: the steps of a router of cluster version 5", () => {
     expect([shard.clockMicros, shard.replica.machine.versions.sinceMicros]).toEqual([micros + 2, micros + 2]);
     expect(shard.decide({ provenance: undefined })).not.toHaveProperty("commitMicros");
     expect([shard.clockMicros, shard.replica.machine.versions.sinceMicros]).toEqual([micros + 3, micros + 3]);
-  });
-});
-
-describe("R11: cluster version 6 is needed for", () => {
-  const { machine } = new ReplicaFixture();
-  const write = (operation: KvOperation): Uint8Array => encodeCommand(testCommand({ operation }));
-  const step = (one: CommitStep): Uint8Array => write(stepOperation(one));
-  const finish = { kind: "finish", txnId: "t", verdict: "then" } as const;
-  const attribution = { by: "ada", action: "" };
-  const body = encodeTxn({ ...emptyTxn, then: [getOp("k")] }, (same) => same);
-  const when = <T>(isNew: boolean, field: T): T | undefined => (isNew ? field : undefined);
-
-  it.each<[string, (isNew: boolean) => Uint8Array]>([
-    ["a prepare's provenance", (is) => step(prepareStep("t", {}, { provenance: when(is, provenance) }))],
-    ["a decide's provenance", (is) => step(decideStep("t", {}, { provenance: when(is, provenance) }))],
-    ["a finish's commit time", (is) => step({ ...finish, commitMicros: when(is, 5) })],
-    [
-      "a settle's commit time",
-      (is) => encodeSettle({ ...finish, key: bytes("k"), commitMicros: when(is, 5) }),
-    ],
-    ["a no-op's floor", (is) => encodeNoop(when(is, 5))],
-    ["a delete's attribution", (is) => write({ kind: "delete", attribution: when(is, attribution) })],
-    ["a transaction's attribution", (is) => write({ kind: "txn", body, attribution: when(is, attribution) })],
-  ])("%s", (_, command) => {
-    expect(machine.checkClusterVersion(command(false), 5)).toBeUndefined();
-    expect(machine.checkClusterVersion(command(true), 5)).toContain("needs cluster version 6");
-    expect(machine.checkClusterVersion(command(true), 6)).toBeUndefined();
-  });
-
-  it("the limits of key history", () => {
-    expect(machine.checkClusterVersion(limits, 5)).toContain("needs cluster version 6");
   });
 });

@@ -20,9 +20,9 @@ import {
   txnKeys,
 } from "#proto";
 import { expiryRow, expiryValue } from "../store/ttl-index.ts";
+import { encodeAnyEntry } from "../testing/entries.ts";
 import { ReplicaFixture, testCommand, writeRows } from "../testing/replica-fixture.ts";
 import type { CommandResult, PurgeApplied } from "./command.ts";
-import { encodeEntry } from "./entry.ts";
 import { ShardStateMachine } from "./state-machine.ts";
 import { deferredWrite } from "./write.ts";
 
@@ -76,7 +76,7 @@ function prepare(txnId: string, ops: readonly TxnOp[], isUnlimited?: true): Uint
 }
 
 function apply(commands: readonly Uint8Array[], isBounded = true): readonly CommandResult[] {
-  return replica.applyData(encodeEntry({ stampMicros: 1_000, commands, isBounded }));
+  return replica.applyData(encodeAnyEntry({ stampMicros: 1_000, commands, isBounded }));
 }
 
 function respond(command: Uint8Array, isBounded = true): unknown {
@@ -211,7 +211,7 @@ describe("R115: an entry", () => {
     expect(restOf(false)).toBe("t");
   });
 
-  it("has the bounded format from cluster version 9 on (R11)", () => {
+  it("has the format of the cluster version (R11)", () => {
     const formatAt = (version: number) =>
       new ShardStateMachine({
         group: 7,
@@ -220,6 +220,6 @@ describe("R115: an entry", () => {
         clock: replica.clock,
         clusterVersion: () => version,
       }).encodeEntry([])[0];
-    expect([8, 9, 10, 11].map(formatAt)).toEqual([2, 3, 4, 5]);
+    expect([10, 11].map(formatAt)).toEqual([4, 5]);
   });
 });

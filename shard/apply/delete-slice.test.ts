@@ -10,7 +10,6 @@ import {
   encodeKeepHistory,
   encodeTxn,
   encodeWatermark,
-  gates,
   type KvCommand,
   type KvOperation,
   latin1Of,
@@ -180,13 +179,9 @@ describe("a slice of a range delete", () => {
     expect(shard.slice(sliceOf("a", "h", 2))).toMatchObject({ deleted: 0, locked: ["b", "c"], rest: "d" });
   });
 
-  it("R11, R82: needs its cluster version, and is foreign to a standby", () => {
+  it("R82: is foreign to a standby", () => {
     const shard = new Shard([]);
     const command = encodeCommand(shard.sliceCommand(sliceOf("a", "e")));
-    expect(shard.machine.checkClusterVersion(command, gates.deleteSlices - 1)).toMatch(
-      /needs cluster version/,
-    );
-    expect(shard.machine.checkClusterVersion(command, gates.deleteSlices)).toBeUndefined();
     const routes = { isStandby: true, isClusterClosed: false, keyspace: () => undefined };
     expect(isForeignWrite(decodeWrite(command), routes)).toBe(true);
   });

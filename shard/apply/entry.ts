@@ -7,9 +7,9 @@ export interface ShardEntry {
   /** How far that clock has recently stepped forward, in seconds (R113). Only a bounded entry has it. */
   readonly steppedS?: number | undefined;
   readonly commands: readonly Uint8Array[];
-  /** Apply limits the stored values that the commands load (R115). Needs `gates.boundedEntries`. */
+  /** Apply limits the stored values that the commands load (R115). */
   readonly isBounded?: boolean;
-  /** An increment keeps a JSON content type. Only a bounded entry has it. Needs `gates.jsonCounters`. */
+  /** An increment keeps a JSON content type. Only a bounded entry has it. */
   readonly keepsJson?: boolean;
   /**
    * Independent writes of one key have separate commit times (R77). Only an entry with `keepsJson` has it.
@@ -32,14 +32,13 @@ const lengthBytes = 4;
 
 const writer = new ByteWriter();
 
-export function encodeEntry(entry: ShardEntry): Uint8Array {
-  const { stampMicros, commands, isBounded, keepsJson, separatesWrites, steppedS = 0 } = entry;
-  if (isBounded !== true) writer.u8(format);
-  else if (keepsJson !== true) writer.u8(boundedFormat);
-  else writer.u8(separatesWrites === true ? separateWritesFormat : jsonCountersFormat);
+/** A new entry is always bounded and keeps JSON. The formats without that are only read. */
+export function encodeEntry(entry: Omit<ShardEntry, "isBounded" | "keepsJson">): Uint8Array {
+  const { stampMicros, commands, separatesWrites, steppedS = 0 } = entry;
+  writer.u8(separatesWrites === true ? separateWritesFormat : jsonCountersFormat);
   // Even a broken clock's timestamp must decode on every replica; apply then rejects the commands.
   writer.u64(Math.min(Math.max(0, Math.floor(stampMicros)), Number.MAX_SAFE_INTEGER));
-  if (isBounded === true) writer.u32(Math.min(steppedS, 2 ** 32 - 1));
+  writer.u32(Math.min(steppedS, 2 ** 32 - 1));
   for (const command of commands) {
     writer.u32(command.length);
     writer.bytes(command);

@@ -110,7 +110,6 @@ describe("large results", () => {
     expect(ask(replica, 1_000, request("x", increment(k)))).toMatchObject(fresh);
     const command = encodeIdempotencyLimits({ keepMs: 1_000, keepPerShard: 1, separatesResults: true });
     expect(Buffer.from(command).toString("hex")).toBe("9447cd03e801c3");
-    expect(replica.machine.checkClusterVersion(command, 5)).toContain("needs cluster version 6");
   });
 });
 
@@ -159,12 +158,6 @@ describe("R69: the kinds of keys", () => {
     ask(replica, late + 100 * second, request("next", increment(k)));
     replica.reload();
     expect(recordsIn(replica)).toBe(1);
-  });
-
-  it("R11: are separated from cluster version 10", () => {
-    expect(new ReplicaFixture().machine.checkClusterVersion(separated, 9)).toContain(
-      "needs cluster version 10",
-    );
   });
 });
 
@@ -303,7 +296,7 @@ describe("R69: keys without a time", () => {
     expect(added).toBeLessThanOrEqual(200);
   });
 
-  it("R11: keep their bytes, and need cluster version 11", () => {
+  it("R11: keep their bytes", () => {
     const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
     const replica = filled(100);
     expect(hex(lasting)).toBe("9647ce0036ee800ac3c3cd03e8");
@@ -312,7 +305,6 @@ describe("R69: keys without a time", () => {
       ([row, value]) => `${hex(row)} ${Buffer.from(value).readBigUInt64LE()}`,
     );
     expect(rows).toContain(`1600000001${hex(escapeKey(k))}${hash} ${now + 50}`);
-    expect(replica.machine.checkClusterVersion(lasting, 10)).toContain("needs cluster version 11");
   });
 });
 

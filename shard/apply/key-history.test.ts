@@ -34,10 +34,10 @@ import { allRows, metered } from "../store/ranges.ts";
 import { initialRows, stateParts, stateRow } from "../store/state-rows.ts";
 import { decodeVersion } from "../store/versions.ts";
 import { bytes, prepareStep, putOp, stepOperation } from "../testing/commit-steps.ts";
+import { encodeAnyEntry } from "../testing/entries.ts";
 import { testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
 import { VersionListing } from "../versions/listing.ts";
 import type { CommandResult } from "./command.ts";
-import { encodeEntry } from "./entry.ts";
 import { stateAtTime } from "./read-state.ts";
 import { ShardStateMachine } from "./state-machine.ts";
 
@@ -74,7 +74,7 @@ class Replicas {
   apply(group: GroupId, stampMicros: number, command: Uint8Array): CommandResult | undefined {
     const machine = this.shards.get(group)!;
     const format = this.separatesWrites ? { isBounded: true, keepsJson: true, separatesWrites: true } : {};
-    const data = encodeEntry({ stampMicros, commands: [command], ...format });
+    const data = encodeAnyEntry({ stampMicros, commands: [command], ...format });
     const entry = { index: ++this.#index, term: 1, kind: "normal", data } as const;
     const [result] = machine.apply(entry, this.#tx, () => {});
     for (const source of machine.takenOver()) this.shards.delete(source);
@@ -563,7 +563,7 @@ describe("key history in a shard (R77)", () => {
     expect(f.shards.map((each) => each.approximateSize().isOneKey)).toEqual([undefined, true]);
   });
 
-  it("keeps its bytes, and needs cluster version 6 (R11)", () => {
+  it("keeps its bytes (R11)", () => {
     const f = new Fixture();
     const span = { start: bytes("b"), end: noBytes };
     const commands = [
@@ -571,10 +571,6 @@ describe("key history in a shard (R77)", () => {
       encodeTrimVersions(2),
       encodePurge({ span, inSlots: span }),
     ];
-    for (const command of commands) {
-      expect(f.shardOf("b").checkClusterVersion(command, 5)).toContain("needs cluster version 6");
-      expect(f.shardOf("b").checkClusterVersion(command, 6)).toBeUndefined();
-    }
     f.put("b");
     f.setLimits(1_000);
     f.write("b", { kind: "delete", attribution: { by: "ada", action: "x" } });
@@ -734,7 +730,7 @@ describe("compact history (R77)", () => {
     f.expectSameReplicas();
   });
 
-  it("keeps its bytes, and needs cluster version 10 (R11)", () => {
+  it("keeps its bytes (R11)", () => {
     const f = compact();
     const limits = {
       serial: 1,
@@ -744,8 +740,6 @@ describe("compact history (R77)", () => {
       isCompact: true,
     } as const;
     const commands = [encodeHistoryLimits(limits), encodeShortenHistory(7)];
-    for (const command of commands)
-      expect(f.shardOf("b").checkClusterVersion(command, 9)).toContain("needs cluster version 10");
     f.put("b", 200);
     f.run("b", [touchOp("b")]);
     const renewal = [...allRows(f.node.engine, versionsRange(testDescriptor))][1]![1];

@@ -2,7 +2,6 @@ import { describe, expect, it } from "vitest";
 import {
   decodeTxnResponse,
   emptyTxn,
-  encodeCommand,
   encodeExpire,
   encodeTxn,
   encodeWatermark,
@@ -135,14 +134,4 @@ it.each([
   fixture.sweep();
   expect(fixture.expiries).toEqual([]);
   expect(fixture.run({ then: [{ kind: "get", key }] })).toMatchObject({ results: [{ kind: result }] });
-});
-
-it.each<Partial<Txn>>([
-  { then: [{ kind: "mark", key }] },
-  { if: [{ kind: "unmodified", key, revision: 1 }] },
-])("R11: marks are not proposed before cluster version 5", (parts) => {
-  const fixture = new Fixture();
-  const command = encodeCommand(fixture.txn(parts));
-  expect(fixture.replica.machine.checkClusterVersion(command, 4)).toContain("needs cluster version 5");
-  expect(fixture.replica.machine.checkClusterVersion(command, 5)).toBeUndefined();
 });

@@ -299,11 +299,8 @@ describe("a compact command with an idempotency key", () => {
     ["a key", compact],
     ["a session", { ...putIfAbsent, client: write(1, 2) }],
     ["a transaction's session", { ...increment, client: write(1, 2) }],
-  ])("with %s needs version 5 (R11), and is rejected when cut short (R12)", (_, operation) => {
+  ])("with %s round-trips, and is rejected when cut short (R12)", (_, operation) => {
     const bytes = encodeCommand(sent(operation));
-    const { machine } = new ReplicaFixture();
-    expect(machine.checkClusterVersion(bytes, 4)).toMatch(/needs cluster version 5/);
-    expect(machine.checkClusterVersion(bytes, 5)).toBeUndefined();
     expect(encodeCommand(decodeCommand(bytes))).toEqual(bytes);
     for (let length = 0; length < bytes.length - value.length; length++)
       expect(() => decodeWrite(bytes.subarray(0, length))).toThrow(/^(command|invalid MessagePack)/);

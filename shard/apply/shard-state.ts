@@ -220,7 +220,7 @@ export class ShardState {
   }
 
   /**
-   * A router below `gates.commitTimes` has committed a transaction over several shards. Its parts have
+   * A router below cluster version 6 has committed a transaction over several shards. Its parts have
    * unrelated times, so no earlier time shows it whole.
    */
   noteUntimedCommit(tx: RowWriter): void {

@@ -5,7 +5,6 @@ import {
   decodeValueRow,
   encode,
   encodeConfContext,
-  encodeIdempotencyLimits,
   encodeNoop,
   hexOf,
   type KvCommand,
@@ -464,15 +463,6 @@ it("R11: a truncated entry does not decode, and one of cluster version 1 does", 
   expect(machine.canDecode(encodeEntry({ stampMicros: 5, commands }).subarray(0, -1))).toBe(false);
   const legacy = decodeEntry(encode([1, 5, commands]));
   expect([legacy.stampMicros, ...legacy.commands.map(hexOf)]).toEqual([5, ...commands.map(hexOf)]);
-});
-
-it("R11: a command is not proposed below the cluster version of its content, nor if it is unknown", () => {
-  const { machine } = new ReplicaFixture();
-  const limits = (separatesResults: boolean) =>
-    encodeIdempotencyLimits({ keepMs: 1, keepPerShard: 1, separatesResults });
-  expect(machine.checkClusterVersion(limits(false), 5)).toBeUndefined();
-  expect(machine.checkClusterVersion(limits(true), 5)).toContain("needs cluster version 6");
-  expect(machine.checkClusterVersion(encode([127]), 5)).toContain("needs a later cluster version");
 });
 
 it("R12: a split without a child for each boundary is void before it is proposed", () => {

@@ -5,9 +5,9 @@ import {
   hasFeature,
   type NodeId,
   ProtocolError,
+  previousClusterVersion,
   type ReplicaId,
   type ShardDescriptor,
-  supportedClusterVersion,
   timeMicrosMax,
 } from "#proto";
 import type { ConfChange, ConfState, Entry } from "#raft/core";
@@ -76,7 +76,7 @@ export interface ShardMachineOptions {
   readonly sibling?: (group: GroupId) => ShardState | undefined;
   /** The log commands that this build supports. */
   readonly commands?: CommandTable;
-  /** Decides the format of new entries (R11). Default: 1. */
+  /** Decides the format of new entries (R11). Default: the previous release's. */
   readonly clusterVersion?: () => number;
 }
 
@@ -117,7 +117,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     this.#observer = options.observer;
     this.#sibling = options.sibling ?? (() => undefined);
     this.#commands = options.commands ?? knownCommands;
-    this.#clusterVersion = options.clusterVersion ?? (() => 1);
+    this.#clusterVersion = options.clusterVersion ?? (() => previousClusterVersion);
   }
 
   get leadership(): Leadership {
@@ -130,13 +130,10 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   }
 
   encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
-    const version = this.#clusterVersion();
-    const isBounded = hasFeature(version, "boundedEntries");
-    const keepsJson = hasFeature(version, "jsonCounters");
-    const separatesWrites = hasFeature(version, "separateWrites");
+    const separatesWrites = hasFeature(this.#clusterVersion(), "separateWrites");
     const stampMicros = this.#clock.wallMicros();
     const steppedS = this.#steppedS?.();
-    return encodeEntry({ stampMicros, commands, isBounded, keepsJson, separatesWrites, steppedS });
+    return encodeEntry({ stampMicros, commands, separatesWrites, steppedS });
   }
 
   /** @throws InvariantError if the entry does not decode; skipping it would make replicas diverge (R11) */
@@ -224,23 +221,6 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   /** Whether the command's idempotency key or client session has a record. A replay needs no disk space. */
   hasIdempotencyRecord(write: DecodedWrite): boolean {
     return hasRecord(this, write, (row) => this.#engine.get("meta", row) !== undefined);
-  }
-
-  /**
-   * Returns the reason why `command` must not be proposed at this cluster version, if any (R11).
-   * @param decoded - the content of a router's command, so that it is not decoded again
-   */
-  checkClusterVersion(
-    command: Uint8Array,
-    clusterVersion: number,
-    decoded?: DecodedWrite,
-  ): string | undefined {
-    const known = this.#commands[commandTag(command)];
-    const isLatest = clusterVersion >= supportedClusterVersion;
-    const since = (isLatest ? undefined : known?.sinceOf?.(decoded ?? known.read(command))) ?? known?.since;
-    if (since !== undefined && since <= clusterVersion) return undefined;
-    const name = known?.name ?? "this operation";
-    return `${name} needs ${since === undefined ? "a later cluster version" : `cluster version ${since}`}, and the cluster is at ${clusterVersion}: a node runs an older version`;
   }
 
   /** Also drops earlier cached entries, which were duplicates or have been overwritten. */

@@ -116,8 +116,16 @@ describe("a suspended watermark", () => {
   });
 });
 
+it.each([
+  ["0205000000000000000100000007", { isBounded: false }],
+  ["030500000000000000020100000100000007", { isBounded: true, steppedS: 258 }],
+  ["040500000000000000020100000100000007", { isBounded: true, steppedS: 258, keepsJson: true }],
+])("R11: the stored entry %s keeps its meaning", (hex, flags) => {
+  const data = Uint8Array.from(Buffer.from(hex, "hex"));
+  expect(decodeEntry(data)).toEqual({ stampMicros: 5, commands: [Uint8Array.of(7)], ...flags });
+});
+
 it("an entry with steps has pinned bytes", () => {
-  const entry = { stampMicros: 5, isBounded: true, steppedS: 258, commands: [Uint8Array.of(7)] };
-  expect(Buffer.from(encodeEntry(entry)).toString("hex")).toBe("030500000000000000020100000100000007");
-  expect(decodeEntry(Uint8Array.from(encodeEntry(entry)))).toEqual(entry);
+  const entry = { stampMicros: 5, steppedS: 258, commands: [Uint8Array.of(7)] };
+  expect(Buffer.from(encodeEntry(entry)).toString("hex")).toBe("040500000000000000020100000100000007");
 });

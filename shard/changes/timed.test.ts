@@ -150,14 +150,6 @@ it("a transaction without a commit time ends an ordered feed, and no plain watch
   expect(shard.read(3_000)).toEqual({ lines: [], resolved: 3_000 });
 });
 
-it("R11: a timed log needs cluster version 6", () => {
-  const { machine } = new Shard();
-  expect(machine.checkClusterVersion(encodeKeepHistory(limits), 5)).toBeUndefined();
-  expect(machine.checkClusterVersion(encodeKeepHistory({ ...limits, isTimed: true }), 5)).toContain(
-    "version 6",
-  );
-});
-
 it("no change follows a response whose resolved time covers it, and each key's commits ascend", () => {
   const event = fc.record({
     kind: fc.constantFrom("txn", "batch", "prepare", "finish", "finish", "abort"),

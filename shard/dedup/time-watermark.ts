@@ -1,6 +1,6 @@
 import { FieldReader } from "#proto";
 
-/** The leader's clocks at an entry, in µs. Entries carry them from `gates.clusterClock` on. */
+/** The leader's clocks at an entry, in µs. Only a bounded entry carries them. */
 export interface EntryTime {
   readonly wallMicros: number;
   /** The wall clock without its recent steps forward. Records age by this time (R113). */

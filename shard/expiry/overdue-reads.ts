@@ -12,13 +12,10 @@ const skewMs = 500;
 export class OverdueReads {
   readonly #clock: Clock;
   readonly #sweeper: ExpirySweeper;
-  readonly #canRaise: () => boolean;
 
-  /** @param canRaise - whether the cluster's version has the watermark (R11) */
-  constructor(clock: Clock, sweeper: ExpirySweeper, canRaise: () => boolean) {
+  constructor(clock: Clock, sweeper: ExpirySweeper) {
     this.#clock = clock;
     this.#sweeper = sweeper;
-    this.#canRaise = canRaise;
   }
 
   /** Whether the leader may have expired the key already. A lagging replica must not return it then. */
@@ -28,7 +25,7 @@ export class OverdueReads {
 
   /** Whether a confirmed read must wait for the leader to expire the key. */
   isOverdue(expiresMs: number): boolean {
-    return expiresMs <= this.#clock.wallMicros() / 1000 && this.#canRaise();
+    return expiresMs <= this.#clock.wallMicros() / 1000;
   }
 
   /** Expires what is due in a shard led here. `done` runs outside the turn that applies the entry. */

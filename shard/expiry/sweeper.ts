@@ -15,7 +15,7 @@ const idleRatio = 3;
 const fetchesMax = 16;
 /** The wall clock has jumped if it gains this much on the monotonic clock between two readings. */
 const jumpMs = 500;
-/** Holders renew their locks within this time. Below version 9, placement judges the clock in it (R25). */
+/** Holders renew their locks within this time (R25). */
 const jumpIgnoredMs = 3_000;
 
 /**

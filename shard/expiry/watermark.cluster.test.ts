@@ -20,7 +20,6 @@ import {
   readScanResponse,
   type ScanResponse,
   type ShardReadParams,
-  supportedClusterVersion,
   type TxnOp,
   type WriteResponse,
 } from "#proto";
@@ -75,13 +74,12 @@ function stalledFor(stallMs: number, zeroMicros: () => number): readonly LogComm
 class Backlog extends ClusterFixture {
   readonly expiresMs: number;
 
-  constructor(clusterVersion = supportedClusterVersion) {
+  constructor() {
     let zeroMicros = 0;
     const commands = stalledFor(15_000, () => zeroMicros);
     super(1, 1_000_000, {
       commands: () => commands,
       syncDelayMs: () => 20,
-      clusterVersion: () => clusterVersion,
     });
     this.cluster.create(1, [1, 2, 3], noBytes, noBytes);
     this.lead(1, 1);
@@ -248,14 +246,6 @@ describe("R26: while deletion lags", () => {
     s.pass(-100);
     expect([s.get(3, "lock", "stale"), s.scan(3, "stale")]).toEqual(["too_stale", "too_stale"]);
     expect(s.get(3, "stays", "stale")).toBe("found");
-  });
-
-  it("R11: no watermark is proposed below cluster version 5, and reads are served", {
-    tags: ["slow"],
-  }, () => {
-    const s = new Backlog(4);
-    s.pass(2_000);
-    expect([s.get(2, "lock", "linearizable"), s.stored(1)]).toEqual(["found", [302, false]]);
   });
 });
 

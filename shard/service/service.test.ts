@@ -14,6 +14,7 @@ import {
   encodeCommand,
   encodeCutRequest,
   encodeDumpPageRequest,
+  encodeHistoryLimits,
   encodeMergeStep,
   encodeNoop,
   encodeSplit,
@@ -47,7 +48,7 @@ import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { initialRows } from "../store/state-rows.ts";
 import { ServiceCaller } from "../testing/caller.ts";
-import { prepareStep, putOp, stepOperation } from "../testing/commit-steps.ts";
+import { decideStep, prepareStep, putOp, stepOperation } from "../testing/commit-steps.ts";
 import { testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
 import { snapshotSettingsOf } from "./cuts/cut-handler.ts";
 import { ShardService } from "./service.ts";
@@ -119,6 +120,7 @@ class FakeHost {
   }
 }
 
+const provenance = { by: "", action: "", extent: 0 };
 const group = testDescriptor.id;
 let clock: VirtualClock;
 let disk: MemoryDisk;
@@ -283,9 +285,20 @@ describe("writes", () => {
     return command({ operation: { kind: "txn", body: txn, id } });
   };
 
-  it("that need a later cluster version are rejected before the log (R11)", () => {
-    clusterVersion = 1;
-    expect(write(once("x"))?.result).toMatchObject({ kind: "not_now" });
+  const commits = {
+    ...emptyTxn,
+    then: [putOp("k", "1"), putOp("k", "2")],
+    mode: "best_effort",
+    commitSizes: [1, 1],
+  } as const;
+  it.each<[string, KvCommand["operation"]]>([
+    ["separate commits", { kind: "txn", body: encodeTxn(commits, (key) => key) }],
+    ["the check of a purge", stepOperation({ kind: "check_purge", revision: 1 })],
+    ["the key of an abort", stepOperation({ ...decideStep("t", {}, { provenance }), abortId: "x" })],
+  ])("with %s are rejected before the log at cluster version 10 (R11)", (_, operation) => {
+    clusterVersion = 10;
+    const detail = expect.stringContaining("needs cluster version 11");
+    expect(write(command({ operation }))?.result).toEqual({ kind: "not_now", detail });
   });
 
   it("that are queued are validated again when they are admitted", () => {
@@ -310,6 +323,20 @@ describe("writes", () => {
     host.space = "none";
     expect(write(once("y"))?.result.kind).toBe("storage_full");
     expect(write(once("x"))?.result).toMatchObject({ kind: "evaluated", replayed: true });
+  });
+
+  it("replace the limits of key history that an old release has set, once the leader may propose", () => {
+    const old = { serial: 1, keepMs: 60_000, keepBytes: 2 ** 20, partition: "range" } as const;
+    host.apply(encodeHistoryLimits(old));
+    host.proposeRefusal = { kind: "dropped" };
+    const keyspace = { id: 1, name: "default", partition: "range", slots: 0, replicas: 3 } as const;
+    service.configure({ historyKeepBytes: old.keepBytes });
+    service.keyspacesChanged([{ ...keyspace, history: { serial: 1, keepMs: old.keepMs } }]);
+    clock.advance(1_000);
+    expect(service.machineOf(group)?.versions.limits).toEqual(old);
+    host.proposeRefusal = undefined;
+    clock.advance(1_000);
+    expect(service.machineOf(group)?.versions.limits).toEqual({ ...old, isCompact: true });
   });
 
   it("with an idempotency key are preceded by changed limits, once per change (R38)", () => {

@@ -6,7 +6,6 @@ import {
   encodeScrubMark,
   encodeShortenHistory,
   type GroupId,
-  hasFeature,
   type IdempotencyReport,
   initialIdempotencyLimits,
   type KeyspaceDescriptor,
@@ -151,7 +150,7 @@ export class ShardService implements StateMachineFactory {
       versionsChanged: (group) => this.#versionKeeper.check(group),
       onScrubMark: options.onScrubMark,
     };
-    const { clusterVersion, steppedMs = () => 0 } = options;
+    const { steppedMs = () => 0 } = options;
     this.#shards = new LocalShards(options, this.#expiry, events);
     this.pauses = new WritePauses(clock);
     const maintenance: MaintenanceContext = {
@@ -164,7 +163,7 @@ export class ShardService implements StateMachineFactory {
     };
     this.#changeLogCleaner = new ChangeLogCleaner(maintenance);
     this.#cutCleaner = new CutCleaner(maintenance, options.origin);
-    this.#versionKeeper = new VersionKeeper(maintenance, { clusterVersion, steppedMs });
+    this.#versionKeeper = new VersionKeeper(maintenance, steppedMs);
     this.#versionKeeper.setKeepBytes(this.#settings.historyKeepBytes);
     this.locking = new Locking(
       engine,
@@ -200,7 +199,7 @@ export class ShardService implements StateMachineFactory {
     const versionThrottle = new ReadThrottle(clock, pageLimits);
     const scanThrottle = new ReadThrottle(clock, pageLimits);
     this.#throttles = [readThrottle, versionThrottle, scanThrottle];
-    const overdue = new OverdueReads(clock, this.#expiry, () => hasFeature(clusterVersion(), "watermark"));
+    const overdue = new OverdueReads(clock, this.#expiry);
     this.pastReads = new PastReads(host, this.#shards, clock, (group, floorMicros, done) =>
       this.#proposeMaintenance(group, floorProposal(floorMicros), done),
     );
@@ -289,7 +288,7 @@ export class ShardService implements StateMachineFactory {
     this.#versionKeeper.setKeyspaces(keyspaces);
   }
 
-  /** Call after the cluster version has risen, which may change the limits of key history. */
+  /** Call after the cluster version has risen, so that limits of key history that waited are proposed. */
   clusterVersionChanged(): void {
     this.#versionKeeper.checkAll();
   }

@@ -18,7 +18,6 @@ interface Second extends Work {
   writes: number;
   reads: number;
   misses: number;
-  leaderReads: number;
 }
 
 /** A read that a replica has served. */
@@ -92,10 +91,8 @@ export class ShardLoad {
     const second = this.#currentSecond();
     second.reads += 1;
     if (read.missedMemory) second.misses += 1;
-    if (read.followsLeader) {
-      second.leaderReads += 1;
-      second.leaderUs += read.shardUs;
-    } else if (read.isLocal) {
+    if (read.followsLeader) second.leaderUs += read.shardUs;
+    else if (read.isLocal) {
       second.localReadUs += read.shardUs - forwardUs;
       second.routerUs += forwardUs;
     } else second.remoteReadUs += read.shardUs;
@@ -143,14 +140,12 @@ export class ShardLoad {
     let writes = 0;
     let reads = 0;
     let misses = 0;
-    let leaderReads = 0;
     const periods = new Array<number>(sustainedPeriods).fill(0);
     for (const [second, counts] of this.#seconds) {
       const weight = weightOf(second, now);
       writes += counts.writes * weight;
       reads += counts.reads * weight;
       misses += counts.misses * weight;
-      leaderReads += counts.leaderReads * weight;
       const period = Math.floor((current - 1 - second) / periodSeconds);
       const before = periods[period];
       if (before !== undefined) periods[period] = before + counts.writes + counts.reads;
@@ -167,7 +162,6 @@ export class ShardLoad {
       readsPerSecond: reads / averagedSeconds,
       sustainedPerSecond: Math.min(...periods) / periodSeconds,
       ...(misses === 0 ? {} : { missesPerSecond: misses / averagedSeconds }),
-      ...(leaderReads === 0 ? {} : { leaderReadsPerSecond: leaderReads / averagedSeconds }),
     };
   }
 
@@ -179,7 +173,7 @@ export class ShardLoad {
       this.#forgetBefore(second - averagedSeconds);
       const previous = this.#seconds.get(second - 1);
       this.#sample.adaptTo((previous?.writes ?? 0) + (previous?.reads ?? 0));
-      counts = { writes: 0, reads: 0, misses: 0, leaderReads: 0, ...noWork() };
+      counts = { writes: 0, reads: 0, misses: 0, ...noWork() };
       this.#seconds.set(second, counts);
     }
     return counts;

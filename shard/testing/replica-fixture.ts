@@ -14,9 +14,9 @@ import { type Clock, VirtualClock } from "#runtime";
 import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import type { CommandResult } from "../apply/command.ts";
-import { encodeEntry } from "../apply/entry.ts";
 import { type ShardObserver, ShardStateMachine } from "../apply/state-machine.ts";
 import { initialRows } from "../store/state-rows.ts";
+import { encodeAnyEntry } from "./entries.ts";
 
 export const testSession = "00000000000000a1";
 
@@ -109,7 +109,7 @@ export class ReplicaFixture {
   /** Applies one entry with these commands. */
   apply(stampMicros: number, ...commands: readonly (KvCommand | Uint8Array)[]): readonly CommandResult[] {
     return this.applyData(
-      encodeEntry({
+      encodeAnyEntry({
         stampMicros,
         isBounded: this.steppedS !== undefined,
         steppedS: this.steppedS,

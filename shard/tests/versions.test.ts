@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { type GroupId, type NodeId, type SplitCommand, supportedClusterVersion } from "#proto";
+import type { GroupId, NodeId, SplitCommand } from "#proto";
 import type { LogCommand } from "../apply/command.ts";
 import { logCommands } from "../apply/command-table.ts";
 import type { SplitOutcome } from "../service/replicas/proposer.ts";
@@ -8,13 +8,11 @@ import { ShardCluster } from "../testing/cluster.ts";
 const none = new Uint8Array(0);
 const shard: GroupId = 1;
 
-/** The command tables of a build without splits and of one with them. */
+/** The command table of a build without splits. */
 const older = logCommands.filter(({ name }) => name !== "split");
-const newer: readonly LogCommand[] = logCommands.map((c) => (c.name === "split" ? { ...c, since: 2 } : c));
 
-/** Three nodes and their cluster version. The third runs the older build until it restarts. */
+/** Three nodes. The third runs the older build until it restarts. */
 class Upgrade {
-  version = 1;
   readonly builds: Map<NodeId, readonly LogCommand[]> = new Map([[3, older]]);
   readonly cluster: ShardCluster;
 
@@ -22,8 +20,7 @@ class Upgrade {
     this.cluster = new ShardCluster({
       seed: 1,
       nodes: 3,
-      commands: (node) => this.builds.get(node) ?? newer,
-      clusterVersion: () => this.version,
+      commands: (node) => this.builds.get(node) ?? logCommands,
     });
     this.cluster.create(shard, [1, 2, 3], none, none);
     this.#lead(1);
@@ -44,7 +41,7 @@ class Upgrade {
     });
   }
 
-  /** @param settleMs - the time for all replicas to apply it */
+  /** @param restMs - the time for all replicas to apply it */
   split(restMs = 1_000): SplitOutcome {
     const { cluster } = this;
     const { epoch, replicas } = cluster.descriptors().get(shard)!;
@@ -64,28 +61,12 @@ class Upgrade {
   }
 }
 
-it("R11: each tag belongs to one command, and this build's version covers all of them", () => {
+it("R11: each tag belongs to one command", () => {
   expect(new Set(logCommands.map(({ tag }) => tag)).size).toBe(logCommands.length);
-  expect(Math.max(...logCommands.map(({ since }) => since))).toBeLessThanOrEqual(supportedClusterVersion);
 });
 
-it("R11: a command that a node does not support is rejected before the log until the cluster version allows it", () => {
+it("R11, R40: a replica rejects the entry of a command that it does not know, and keeps running", () => {
   const upgrade = new Upgrade();
-  expect(upgrade.split()).toMatchObject({
-    kind: "refused",
-    reason: expect.stringMatching(/a node runs an older version/),
-  });
-  upgrade.cluster.crash(3, "all");
-  upgrade.builds.delete(3);
-  upgrade.cluster.boot(3);
-  upgrade.version = 2;
-  expect(upgrade.split().kind).toBe("split");
-  for (const node of [1, 2, 3]) expect(upgrade.cluster.machine(node, 2)?.descriptor).toBeDefined();
-});
-
-it("R11, R40: if it is proposed anyway, the older replica rejects the entry and keeps running", () => {
-  const upgrade = new Upgrade();
-  upgrade.version = 2;
   expect(upgrade.split().kind).toBe("split");
   const { cluster } = upgrade;
   expect(cluster.node(3).host.stats.messagesRefused).toBeGreaterThan(0);
@@ -94,12 +75,11 @@ it("R11, R40: if it is proposed anyway, the older replica rejects the entry and 
   );
 });
 
-it("R11: if it is already in the log, an older replica stops rather than skipping it", () => {
+it("R11: a replica stops rather than skip such a command in its own log", () => {
   const upgrade = new Upgrade();
   upgrade.cluster.crash(3, "all");
   upgrade.builds.delete(3);
   upgrade.cluster.boot(3);
-  upgrade.version = 2;
   upgrade.split(0);
   // The log is synced, but the applied state is not.
   upgrade.cluster.crash(3, "none");

@@ -63,7 +63,7 @@ export class TransactionState {
 
   /** @param encoded - the prepare as it is in the log */
   addPart(part: StoredPart, encoded: Uint8Array, tx: RowWriter): void {
-    // Only cluster version 6 has provenances and commit times, so no replica of an older build applies this.
+    // A prepare from below cluster version 6 has no provenance, and its rows have no number (R38).
     const held = this.#lock(part, part.prepare.provenance && this.#partNumbers.take());
     putPart(tx, this.#group, held, encoded);
     const { txnId, footprint } = held;

@@ -9,7 +9,6 @@ import { archive } from "./archive/mod.ts";
 import { damage } from "./damage.ts";
 import { deadShard } from "./dead-shard/mod.ts";
 import { lockDelay } from "./lock-delay.ts";
-import { oldRouters } from "./old-routers.ts";
 import { recovery } from "./recovery.ts";
 import { redisScripts } from "./redis-scripts.ts";
 import { redisWatch } from "./redis-watch.ts";
@@ -34,14 +33,6 @@ it("R57: a recovery resolves every part, and a transaction without a lost step s
   expectExercised(recovery, [
     "parts resolved after a recovery",
     "transactions in flight that a recovery aborted",
-  ]));
-
-it("R58: the version waits for an old router, which later cannot join and breaks no lock", () =>
-  expectExercised(oldRouters, [
-    "upgrades that waited for an old router",
-    "old routers that could not join",
-    "transactions across shards beside an old router",
-    "responses with leased keys that an old router could not decode",
   ]));
 
 it("R104, R105, R117: a damaged node routes requests, and is rebuilt under load", () =>

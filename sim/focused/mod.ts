@@ -13,7 +13,6 @@ import { deadShard } from "./dead-shard/mod.ts";
 import { emptyShards } from "./empty-shards.ts";
 import { largeRanges } from "./large-ranges.ts";
 import { lockDelay } from "./lock-delay.ts";
-import { oldRouters } from "./old-routers.ts";
 import { recovery } from "./recovery.ts";
 import { redisScripts } from "./redis-scripts.ts";
 import { redisWatch } from "./redis-watch.ts";
@@ -26,7 +25,6 @@ import { storedTokens } from "./tokens.ts";
 
 export const focuses: readonly Focus[] = [
   recovery,
-  oldRouters,
   lockDelay,
   redisWatch,
   redisScripts,

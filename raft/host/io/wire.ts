@@ -6,7 +6,7 @@ import { termMax } from "../log/rows.ts";
  * The quiesce protocol, carried on the core's messages (R20). `ask`, on a heartbeat, requests that the
  * follower quiesce at this commit index. `differs`, on the response, means that the follower's state differs
  * and it stays active. `stays`, on a ReadIndex request, means that the follower stays quiesced, so its leader
- * may too. A build that does not know `stays` ignores it, and wakes the group.
+ * may too.
  */
 export type QuiesceFlag = "none" | "ask" | "differs" | "stays";
 

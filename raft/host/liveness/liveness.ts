@@ -22,7 +22,7 @@ export interface RetainedLog {
 
 /** The payload of a node heartbeat. */
 export interface Heartbeat extends RoundTripFields {
-  /** No receiver uses it, but the releases cannot decode a heartbeat without it. */
+  /** No receiver uses it, but release 0.10.0 cannot decode a heartbeat without it. */
   readonly wallMicros: number;
   /** Time since its last completed sync, ms (R8). */
   readonly sinceSyncMs: number;
@@ -33,9 +33,9 @@ export interface Heartbeat extends RoundTripFields {
   readonly syncMs?: number | undefined;
   /** The node is in the cold tier. */
   readonly cold?: boolean | undefined;
-  /** The rate of writes that its store accepts, if that is limited (R102). Release 0.7.0 ignores it. */
+  /** The rate of writes that its store accepts, if that is limited (R102). */
   readonly writeBytesPerS?: number | undefined;
-  /** The logs that it retains as a leader. Absent only from releases up to 0.7.0, which report no rate. */
+  /** The logs that it retains as a leader. */
   readonly retainedLogs?: readonly RetainedLog[] | undefined;
   /** Its recent round trips to its peers. */
   readonly roundTrips?: RoundTripReport | undefined;
@@ -210,13 +210,12 @@ export class Liveness {
 
   /**
    * Whether most live peers of one tier accept writes at this rate, and at most one does not. Two of them may
-   * share an overloaded shard with this node. A peer whose release reports no rate may have the same debt.
+   * share an overloaded shard with this node.
    */
   mostAccept(bytesPerS: number, ofCold: boolean): boolean {
     const isOfTier = (node: NodeId): boolean => (this.#heartbeats.get(node)?.cold ?? false) === ofCold;
     const live = [...this.#peers].filter((node) => this.isLive(node) && isOfTier(node));
-    const reportsRate = (node: NodeId): boolean => this.#heartbeats.get(node)?.retainedLogs !== undefined;
-    const slow = live.filter((node) => !reportsRate(node) || this.writeBytesPerS(node) < bytesPerS).length;
+    const slow = live.filter((node) => this.writeBytesPerS(node) < bytesPerS).length;
     return slow <= 1 && 2 * slow < live.length;
   }
 
@@ -235,23 +234,18 @@ export class Liveness {
     return { sentMs: Math.floor(nowMs), echoes: this.#roundTrips.nextEchoes(nowMs) };
   }
 
-  /**
-   * Ends a window of round trips, and returns those to the peers of one tier. It has nothing to compare them
-   * with while a live peer runs an earlier release, which would return the leaderships of a slow node.
-   */
+  /** Ends a window of round trips, and returns those to the peers of one tier. */
   takeRoundTrips(ofCold: boolean): RoundTripWindow {
     const measured = this.#roundTrips.takeWindow();
     const roundTripsMs: number[] = [];
     const reports: RoundTripReport[] = [];
-    let isMixed = false;
-    for (const [node, { sentMs, roundTrips, cold = false }] of this.#heartbeats) {
-      isMixed ||= sentMs === undefined && this.isLive(node);
+    for (const [node, { roundTrips, cold = false }] of this.#heartbeats) {
       const measuredMs = measured.get(node);
       if (measuredMs === undefined || cold !== ofCold) continue;
       roundTripsMs.push(measuredMs);
       if (roundTrips !== undefined) reports.push(roundTrips);
     }
-    return { roundTripsMs, reports: isMixed ? [] : reports };
+    return { roundTripsMs, reports };
   }
 
   get anySuspected(): boolean {

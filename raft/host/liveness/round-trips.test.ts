@@ -24,7 +24,7 @@ it("R39: a round trip excludes the wait for the peer's next heartbeat, and the o
   expect([...one.takeWindow()]).toEqual([]);
 });
 
-it("R11: the fields of round trips follow the eight that the previous release reads", () => {
+it("R11: the fields of round trips keep their positions in a heartbeat", () => {
   const old = { wallMicros: 1, sinceSyncMs: 2, draining: false, retainedLogs: [] };
   const roundTrips = { recentMs: 6, historyMs: 7 };
   const heartbeat = { ...old, sentMs: 3, echoes: [{ node: 4, sentMs: 5 }], roundTrips, isSlow: true };

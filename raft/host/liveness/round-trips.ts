@@ -6,7 +6,7 @@ export interface Echo {
   readonly sentMs: number;
 }
 
-/** The fields of a heartbeat that measure round trips. Earlier releases neither send nor read them. */
+/** The fields of a heartbeat that measure round trips. */
 export interface RoundTripFields {
   /** The sender's monotonic time. Only the sender interprets it, after it has returned in an echo. */
   readonly sentMs?: number | undefined;

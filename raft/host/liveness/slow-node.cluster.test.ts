@@ -1,7 +1,6 @@
 // @module-tag slow
 import { describe, expect, it } from "vitest";
-import { decode, encode, type NodeId } from "#proto";
-import type { Transport } from "#transport";
+import type { NodeId } from "#proto";
 import { LoadedCluster } from "../testing/loaded-cluster.ts";
 
 const minuteMs = 60_000;
@@ -134,29 +133,6 @@ describe("R39: a node that is much slower than its peers", () => {
     expectNoneSlow(c);
     expect(c.leads(1)).toBe(true);
     isSaturated = false;
-    untilEvicted(c, 1);
-  });
-
-  it("is not marked until its peers of the previous release are upgraded", () => {
-    let isUpgraded = false;
-    const firstEightFields = (body: Uint8Array): Uint8Array =>
-      isUpgraded ? body : encode((decode(body) as unknown[]).slice(0, 8));
-    const tap = (node: NodeId, transport: Transport): Transport => {
-      if (node !== 5) return transport;
-      const send = transport.heartbeat.bind(transport);
-      const listen = transport.onHeartbeat.bind(transport);
-      transport.onHeartbeat = (handler) => listen((from, body) => handler(from, firstEightFields(body)));
-      transport.heartbeat = (peers, payload) =>
-        send(peers, () => {
-          const body = payload();
-          return body && firstEightFields(body);
-        });
-      return transport;
-    };
-    const c = new LoadedCluster({ nodes: 5, tap });
-    c.delay(1, 100);
-    expectNoneSlow(c);
-    isUpgraded = true;
     untilEvicted(c, 1);
   });
 });

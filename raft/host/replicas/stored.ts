@@ -31,7 +31,7 @@ export interface StoredReplica {
   readonly last: { readonly index: number; readonly term: number };
   /** A snapshot install was interrupted. The rows are incomplete until the node runs again (R4). */
   readonly installing: boolean;
-  /** The log has an unapplied configuration change. Absent in the surveys of cluster versions below 6. */
+  /** The log has an unapplied configuration change. */
   readonly hasPendingConf?: true;
 }
 

@@ -36,9 +36,9 @@ export function entryToApplyFirst(group: Group, end: SnapshotEnd): EntryId | und
 }
 
 /**
- * A build of cluster version 6 or below neither records nor lists splits. If its snapshot gives up rows, any
- * entry may be one. This returns those that are known to be committed, which include every earlier entry of
- * the snapshot's term: one leader has written them all.
+ * The sender has no record of a split that it has applied below cluster version 7. If its snapshot gives up
+ * rows, any entry may be one. This returns those that are known to be committed, which include every earlier
+ * entry of the snapshot's term: one leader has written them all.
  */
 function unlistedSplits(group: Group, { meta, ranges }: SnapshotEnd): readonly EntryId[] {
   const keepsRows = group.machine.snapshotRanges().every((range) => subtract(range, ranges).length === 0);

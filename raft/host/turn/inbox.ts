@@ -121,7 +121,7 @@ export class Inbox {
       if (group === undefined) this.#earlyVotes.keep(incoming, clock.nowMs());
       return;
     }
-    // A leader of an earlier release does not pause, nor does one whose quorum needs this node (R102).
+    // A leader whose quorum needs this node does not pause (R102).
     if (this.#parts.writer.pressure.isFull && bringsCommands(message)) return;
     const nowMs = clock.nowMs();
     if (this.#waitsForApply(group, incoming, nowMs)) return;

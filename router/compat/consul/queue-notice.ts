@@ -1,4 +1,4 @@
-import { encode, FieldReader, hasFeature, systemKeyspace, type TxnOp } from "#proto";
+import { encode, FieldReader, systemKeyspace, type TxnOp } from "#proto";
 import type { Backend } from "#router/http";
 import { executeOps, type KeyRange } from "#router/routing";
 
@@ -56,9 +56,7 @@ export class QueueNotice {
 
   #write(op: TxnOp): void {
     const { router } = this.#backend;
-    // The internal keyspace came with leases.
-    if (hasFeature(router.clusterVersion(), "leases"))
-      executeOps(router, { keyspace: systemKeyspace, ops: [op], timeoutMs: ttlMs }, () => {});
+    executeOps(router, { keyspace: systemKeyspace, ops: [op], timeoutMs: ttlMs }, () => {});
   }
 }
 

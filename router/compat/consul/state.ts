@@ -1,11 +1,4 @@
-import {
-  type Consistency,
-  hasFeature,
-  keyAfter,
-  consulKeyspace as keyspace,
-  noBytes,
-  prefixEnd,
-} from "#proto";
+import { type Consistency, keyAfter, consulKeyspace as keyspace, noBytes, prefixEnd } from "#proto";
 import { Problem } from "#router/http";
 import { type KeyRange, Level, type ReadSpec, type ScanIntent, type ScannedItem } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
@@ -69,8 +62,7 @@ export async function readAtOneInstant(
   const states = await readAll({ consistency });
   const isOneKey = selections.length === 1 && selections[0]?.isSingle === true;
   const isOneInstant = states.every(({ instant }) => instant !== undefined && instant === states[0]?.instant);
-  if (isOneKey || isOneInstant || !hasFeature(request.backend.router.clusterVersion(), "snapshots"))
-    return states;
+  if (isOneKey || isOneInstant) return states;
   request.exchange.release();
   try {
     return await snapshots.use(request.calls.leftMs, (snapshot) =>

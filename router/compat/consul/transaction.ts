@@ -1,4 +1,4 @@
-import { hasFeature, consulKeyspace as keyspace, type TxnResult, txnOpsMax } from "#proto";
+import { consulKeyspace as keyspace, type TxnResult, txnOpsMax } from "#proto";
 import { authorise, authoriseRange, Problem } from "#router/http";
 import type { ScannedItem, TxnRequest } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
@@ -31,7 +31,7 @@ export interface Coordination {
  * Executes the operations as one serializable transaction (R73), with optimistic concurrency control: reads
  * their keys, evaluates them locally, and commits on condition that the keys and trees they depend on are
  * unchanged. On a conflict, which means that another writer made progress, it retries until the deadline.
- * Operations that only read do not retry, but read one instant, if the cluster has snapshots.
+ * Operations that only read do not retry, but read one instant.
  * @throws Problem; `contention` if it gives up
  */
 export async function transact(
@@ -47,11 +47,11 @@ export async function transact(
     .map(({ key }) => ["prefix", key] as const);
   if (trees.length === 0) checkAll();
   else await request.auditRangeDelete("consul", [["keyspace", keyspace], ...trees], checkAll);
-  const { calls, exchange, backend } = request;
+  const { calls, exchange } = request;
   const hasTree = operations.some(isOfTree);
   const isReadOnly = operations.every(isReading);
   if (operations.length === 0) return { kind: "done", results: [] };
-  if (isReadOnly && hasFeature(backend.router.clusterVersion(), "snapshots")) {
+  if (isReadOnly) {
     // Single keys are validated first, because only a write to one of them then costs a snapshot.
     const validated = hasTree ? undefined : await attempt(request, operations);
     return validated ?? (await read(request, operations, snapshots));
@@ -105,7 +105,7 @@ async function attempt(
   const found = await Promise.all(operations.map((operation) => itemsFor(request, operation)));
   const builder = await evaluate(request, operations, found.flat());
   if (builder.rejections.length > 0) return { kind: "rejected", rejections: builder.rejections };
-  const txn = builder.build(hasFeature(request.backend.router.clusterVersion(), "commitSteps"));
+  const txn = builder.build();
   request.check(keyspace, ...txn.then);
   const { succeeded, results } = await commit(request, txn, builder.addsNoData);
   if (succeeded)
@@ -121,8 +121,7 @@ async function evaluate(
   items: readonly ScannedItem[],
 ): Promise<TxnBuilder> {
   const entries = items.map(({ key, stored }) => entryOf(key, stored));
-  const hasLeases = hasFeature(request.backend.router.clusterVersion(), "leases");
-  const builder = new TxnBuilder(entries, await lockFactsFor(request, operations), hasLeases);
+  const builder = new TxnBuilder(entries, await lockFactsFor(request, operations));
   for (const [at, operation] of operations.entries()) builder.add(operation, at);
   return builder;
 }

@@ -101,15 +101,12 @@ export class TxnBuilder {
   /** The keys that an operation requires to exist when the transaction starts. */
   readonly #required = new Set<string>();
   readonly #facts: LockFacts;
-  readonly #hasLeases: boolean;
   readonly #changed = new Set<string>();
   readonly #ops: TxnOp[] = [];
   readonly #results: { readonly entry: PendingEntry; readonly withValue: boolean }[] = [];
 
-  /** @param hasLeases - whether the cluster's version has leases, so that a key may be locked */
-  constructor(present: readonly Entry[], facts: LockFacts, hasLeases: boolean) {
+  constructor(present: readonly Entry[], facts: LockFacts) {
     this.#facts = facts;
-    this.#hasLeases = hasLeases;
     const byName = new Map(present.map((entry) => [latin1Of(entry.key), entry]));
     this.#present = [...byName.values()];
     this.#entries = byName;
@@ -136,11 +133,9 @@ export class TxnBuilder {
 
   /**
    * The counts of the trees detect a key that is added after they were read (R73).
-   * @param hasCounts - whether the cluster's version has range conditions. Without, a tree is the keys that
-   *   were read.
    * @throws Problem request_too_large
    */
-  build(hasCounts: boolean): TxnRequest {
+  build(): TxnRequest {
     const ops = this.#ops;
     // Without a write, the transaction takes effect when its keys were read, and the holders were live then.
     const holders =
@@ -148,7 +143,7 @@ export class TxnBuilder {
     const conditions = [...this.#lockConditions, ...holders, ...this.#conditions.values()];
     const isRequired = (key: Uint8Array): boolean =>
       this.#conditions.has(latin1Of(key)) || this.#required.has(latin1Of(key));
-    const counts = hasCounts ? treeCounts(this.#trees, this.#present, isRequired) : [];
+    const counts = treeCounts(this.#trees, this.#present, isRequired);
     if (conditions.length + ops.length + counts.length > txnOpsMax) throw tooManyKeys();
     return { ...emptyTxn, if: conditions, then: ops, ...(counts.length === 0 ? {} : { counts }) };
   }
@@ -253,8 +248,7 @@ export class TxnBuilder {
     // A put that removes a TTL also removes a lock, so it must not follow one that is taken meanwhile.
     if (hasTtl || (present?.lockIndex ?? 0) > 0) this.#readChecked(written.key);
     // Any other key that was never locked is written without a condition, and so must keep such a lock.
-    const keepsLock = this.#hasLeases && !hasTtl;
-    return this.#write(written, present?.session, keepsLock ? { lifetime: { kind: "kept" } } : {});
+    return this.#write(written, present?.session, hasTtl ? {} : { lifetime: { kind: "kept" } });
   }
 
   #lock(operation: Keyed & Value & { readonly session: string }, name: string): string | undefined {

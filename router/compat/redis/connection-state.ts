@@ -1,4 +1,3 @@
-import { hasFeature } from "#proto";
 import {
   type Authenticator,
   authorise,
@@ -45,7 +44,7 @@ import { type QueuedCommand, Transaction } from "./transaction.ts";
 /** Dependencies that all connections share. */
 export interface ConnectionOptions
   extends Pick<ClientContext, "version">,
-    Pick<PipelineOptions, "databases" | "limits" | "unread" | "clusterVersion"> {
+    Pick<PipelineOptions, "databases" | "limits" | "unread"> {
   readonly router: DatabaseRouter;
   readonly services: DatabaseServices;
   readonly tokens: Authenticator;
@@ -132,14 +131,14 @@ export class RedisConnectionState {
     this.#socket = socket;
     this.#options = options;
     this.#client = new ClientState(id, options.tokens);
-    const { databases, limits, unread, clock, clusterVersion } = options;
+    const { databases, limits, unread, clock } = options;
     const choice = () => ({
       database: this.#client.database,
       freshness: this.#freshness,
       attribution: this.#client.permissions?.attribution,
       isAuthenticated: this.#client.permissions !== undefined,
     });
-    this.#pipeline = new Pipeline({ databases, limits, unread, clock, clusterVersion, choice });
+    this.#pipeline = new Pipeline({ databases, limits, unread, clock, choice });
   }
 
   readonly #wallMs = (): number => Math.floor(this.#options.clock.wallMicros() / 1000);
@@ -490,9 +489,7 @@ export class RedisConnectionState {
   /** @throws ReplyError, Problem */
   #watch([, ...keys]: Arguments, responder: Responder): void {
     if (this.#isInMulti) throw new ReplyError("ERR WATCH inside MULTI is not allowed");
-    // Until every node supports the `mark` operation (R11), only the key's revision can be compared.
-    const kind = hasFeature(this.#options.clusterVersion(), "marks") ? "mark" : "get";
-    const ops = keys.map((key) => ({ kind, key }) as const);
+    const ops = keys.map((key) => ({ kind: "mark", key }) as const);
     this.#check({ ops });
     this.#countOperations(ops.length);
     this.#transaction ??= new Transaction();

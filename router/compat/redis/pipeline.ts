@@ -1,4 +1,4 @@
-import { type Attribution, type GroupId, hasFeature, latin1Of, type TxnCompare, type TxnOp } from "#proto";
+import { type Attribution, type GroupId, latin1Of, type TxnCompare, type TxnOp } from "#proto";
 import type { Permissions } from "#router/http";
 import type { Failure, ReadSpec, TxnOutcome } from "#router/routing";
 import type { KeyWork, OpResult, Responder } from "./command.ts";
@@ -14,7 +14,6 @@ const groupKeysMax = 32;
 
 export interface PipelineOptions extends Pick<CommandQueueOptions, "clock" | "limits" | "unread"> {
   readonly databases: Databases;
-  readonly clusterVersion: () => number;
   /** The client's settings. They do not change while commands are in flight. */
   readonly choice: () => {
     readonly database: number;
@@ -79,12 +78,11 @@ export class Pipeline {
    */
   add(work: KeyWork, responder: Responder): void {
     const { ops, isAtomic } = work;
-    const { clusterVersion, choice } = this.#options;
+    const { choice } = this.#options;
     const isRead = ops.every(({ kind }) => kind === "get");
     if (isAtomic === true) this.#addAtomic(work, responder);
     else if (isRead && choice().freshness.consistency === "stale") this.#addByKey(work, responder, true);
-    else if (ops.length === 1 || !hasFeature(clusterVersion(), "commitSteps"))
-      this.#addByKey(work, responder);
+    else if (ops.length === 1) this.#addByKey(work, responder);
     else if (!fitsTransaction(ops)) throw tooLargeToBeAtomic;
     else if (isRead) this.#addReads(work, responder);
     else this.#addAtomic(work, responder);

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { connect, Socket } from "node:net";
 import { type ConnectionOptions, connect as connectSecurely } from "node:tls";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { supportedClusterVersion } from "#proto";
 import {
   parseTokenFile,
   type TlsIdentity,
@@ -44,7 +45,6 @@ class Fixture {
   onWrite: (key: string) => WriteOutcome | undefined = () => done;
   onRead: () => void = () => {};
   value: Uint8Array | undefined;
-  clusterVersion = 4;
   /** What each read returned. */
   readonly found: WeakRef<object>[] = [];
   /** The number of requests at the time of each range deletion. */
@@ -86,8 +86,8 @@ class Fixture {
         clock: this.clock,
         random: seededRandom(1),
         logger: silentLogger,
-        admin: () => {},
-        clusterVersion: () => 1,
+        admin: (_request, _timeoutMs, respond) =>
+          void setImmediate(respond, { kind: "ok", status: 200, body: {} }),
       }),
       accounts: new Accounts(),
       cachePeers: {
@@ -105,7 +105,7 @@ class Fixture {
       random: seededRandom(1),
       logger: silentLogger,
       version: "0.0.1",
-      clusterVersion: () => this.clusterVersion,
+      clusterVersion: () => supportedClusterVersion,
       limits: () => ({ maxValueBytes: 2 ** 20, maxInflightBytes: 2 ** 26 }),
       unread: this.unread,
       ...(rules === undefined ? {} : { tokens: rules }),
@@ -160,14 +160,12 @@ it("a database command waits for earlier commands and blocks later ones", async 
 
 describe("outcomes (R24)", () => {
   it.each([
-    ["SET a 1", "-CLUSTERDOWN no leader", rejected, rejected],
-    ["SET a 1", "-TRYAGAIN outcome unknown: no answer in time", timedOut, timedOut],
-    ["MSET a 1 b 2", "-CLUSTERDOWN no leader", rejected, rejected],
-    ["MSET a 1 b 2", "-TRYAGAIN outcome unknown: done for 1 of 2 keys: no answer in time", done, timedOut],
-    ["MSET a 1 b 2", "-TRYAGAIN outcome unknown: done for 1 of 2 keys: no leader", done, rejected],
-  ])("%s: %s", async (command, reply, a, b) => {
+    ["SET a 1", "-CLUSTERDOWN no leader", rejected],
+    ["SET a 1", "-TRYAGAIN outcome unknown: no answer in time", timedOut],
+    ["MSET a 1 b 2", "-CLUSTERDOWN no leader", rejected],
+  ])("%s: %s", async (command, reply, outcome) => {
     const fixture = new Fixture();
-    fixture.onWrite = (key) => (key === "a" ? a : b);
+    fixture.onWrite = () => outcome;
     expect(await fixture.send(command)).toEqual([reply]);
   });
 
@@ -368,22 +366,18 @@ describe("TLS", () => {
   });
 });
 
-it("R11: WATCH marks its key from cluster version 5 on, and compares revisions before", async () => {
+it("WATCH marks its key", async () => {
   const fixture = new Fixture("look read");
-  await fixture.send("AUTH look", "WATCH a", "MULTI", "EXEC");
-  fixture.clusterVersion = 5;
   // The mark fails, so the key's state is unknown and EXEC aborts.
   expect((await fixture.send("AUTH look", "WATCH a", "MULTI", "EXEC")).at(-1)).toBe("*-1");
-  expect(fixture.requests).toMatchObject([
-    { consistency: "linearizable" },
-    { txn: { if: [{ kind: "revision", revision: 0 }] } },
-    { txn: { then: [{ kind: "mark" }] } },
-  ]);
+  expect(fixture.requests).toMatchObject([{ txn: { then: [{ kind: "mark" }] } }]);
 });
 
 it("UNWATCH releases its keys from the transaction's limits", async () => {
   const watch = `WATCH ${Array.from({ length: 600 }, (_, i) => `k${i}`).join(" ")}`;
-  expect(await new Fixture().send(watch, "UNWATCH", watch)).toEqual(["+OK", "+OK", "+OK"]);
+  // The marks fail in this fixture, which only a WATCH within the limits finds out.
+  const marked = "-CLUSTERDOWN no leader";
+  expect(await new Fixture().send(watch, "UNWATCH", watch)).toEqual([marked, "+OK", marked]);
 });
 
 describe("freshness", () => {
@@ -402,7 +396,7 @@ describe("freshness", () => {
   });
 
   it("reads are linearizable during a WATCH, because the client's writes depend on them", async () => {
-    expect(await consistencies("READONLY", "WATCH a", "GET b")).toEqual(["linearizable", "linearizable"]);
+    expect(await consistencies("READONLY", "WATCH a", "GET b")).toEqual([false, "linearizable"]);
   });
 });
 

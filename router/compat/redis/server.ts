@@ -35,7 +35,6 @@ export interface RedisServerOptions extends TokenSources {
   readonly tls?: TlsIdentity;
   /** Called on every use, because these settings change at run time. */
   readonly limits: ConnectionOptions["limits"];
-  /** Called for each `WATCH`. */
   readonly clusterVersion: () => number;
   /** Accounts for the memory held for clients, shared by all listeners. */
   readonly unread: ConnectionOptions["unread"];
@@ -77,7 +76,6 @@ export class RedisServer {
       random,
       clock,
       version,
-      clusterVersion,
       tokens: this.#tokens,
       limits,
       databases,

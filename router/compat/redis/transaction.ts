@@ -72,7 +72,7 @@ export class Transaction {
 
   /**
    * Adds keys to watch. A key that is already watched keeps its earlier condition.
-   * @returns a function that builds the reply from the outcome of a `mark` or `get` of each key
+   * @returns a function that builds the reply from the outcome of a `mark` of each key
    * @throws ReplyError
    */
   watch(keys: readonly Uint8Array[]): (outcomes: readonly OpResult[]) => Reply {

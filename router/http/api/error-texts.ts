@@ -21,7 +21,7 @@ export const errorTexts: Readonly<Record<Code, string>> = {
     "The route exists but does not support this method. The `Allow` header lists the supported methods.",
   not_acceptable: "The `Accept` header excludes every media type in which this resource is available.",
   cross_shard:
-    "The transaction spans shards, keyspaces or a range, but the cluster is below version 5. Upgrade every node and router, or give the keys the same `{tag}`.",
+    "Operations that must be in one shard are in several. The router then runs them separately, so a caller does not need to handle this code.",
   contention:
     "Other transactions held keys of this request until its timeout. Nothing was applied. Retry, with the same `Idempotency-Key` if there is one.",
   not_a_number: "The value cannot be incremented because it is not a decimal integer.",

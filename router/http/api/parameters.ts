@@ -135,7 +135,7 @@ export const queryKinds = {
   "order.commit": {
     kind: "choice",
     choices: ["commit"],
-    description: "Delivers whole transactions, in the order of their commit times. Needs cluster version 6",
+    description: "Delivers whole transactions, in the order of their commit times",
   },
   part: { kind: "text", description: "The `end` of the previous part. Default: the first part" },
   prefix: { kind: "bytes", description: "Selects the keys with this prefix" },
@@ -164,7 +164,7 @@ export const queryKinds = {
   reverse: { kind: "boolean", description: "Returns keys in descending order" },
   routine: {
     kind: "boolean",
-    description: "`false` omits the routine events. Needs cluster version 6",
+    description: "`false` omits the routine events",
   },
   session: {
     kind: "boolean",

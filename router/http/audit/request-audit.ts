@@ -98,7 +98,7 @@ export class RequestAudit {
   }
 
   /** The `audit` of the admin request that makes the change. */
-  get ifApplied(): ReturnType<AuditLog["ifApplied"]> {
+  get ifApplied(): ReturnType<AuditLog["ifApplied"]> | undefined {
     return this.#trail && this.#log.ifApplied(this.#trail);
   }
 

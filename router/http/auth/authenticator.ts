@@ -1,5 +1,5 @@
 import { timingSafeEqual } from "node:crypto";
-import { closedText, gates, hasSecretForm, type StoredToken } from "#proto";
+import { closedText, hasSecretForm, type StoredToken } from "#proto";
 import type { RouteCache, TokenTable } from "#router/routing";
 import type { Cancel } from "#runtime";
 import { Problem, type ProblemMore } from "../api/problem.ts";
@@ -23,7 +23,8 @@ export interface TokenSources {
   readonly cache?: Pick<RouteCache, "loaded" | "isClusterClosed">;
 }
 
-const notLoadedText = `this server has not received the stored tokens yet, which needs a quorum of placement and cluster version ${gates.storedTokens}; file tokens work meanwhile`;
+const notLoadedText =
+  "this server has not received the stored tokens yet, which needs a quorum of placement; file tokens work meanwhile";
 
 /** Finds the permissions of a token, for every protocol. File tokens go before stored ones. */
 export class Authenticator {

@@ -1,5 +1,5 @@
-import { hasFeature, sequenceMax } from "#proto";
-import type { Router, SessionWrite } from "#router/routing";
+import { sequenceMax } from "#proto";
+import type { SessionWrite } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { idempotencyKey } from "./idempotency-key.ts";
@@ -16,8 +16,8 @@ const sessionHeader = /^([\da-f]{16})\.(\d{1,15})\.(\d{1,15})\.(\d{1,14})(\.all)
 
 /**
  * Parses `Idempotency-Key`, or `Kvorum-Session` with `session=true`. The header keeps the session's id out of
- * access logs. The parameter makes an older server, or one whose proxy drops the header, reject the write
- * instead of applying it without deduplication (R59).
+ * access logs. The parameter makes the server reject a write whose header a proxy has dropped, instead of
+ * applying it without deduplication (R59).
  * @throws Problem bad_parameter
  */
 export function readWriteIdentity(exchange: Exchange, query: Query): WriteIdentity {
@@ -52,10 +52,7 @@ function parseSession(header: string): SessionWrite {
 }
 
 /** The header that offers sessions to a client that sends idempotency keys, and `.all` to a session. */
-export function sessionsOffer({ id, client }: WriteIdentity, router: Pick<Router, "clusterVersion">): string {
-  if (id !== undefined)
-    return hasFeature(router.clusterVersion(), "clientSessions") ? "Kvorum-Sessions: true\r\n" : "";
-  const mayCoverMore =
-    client?.coversAnyKeys === false && hasFeature(router.clusterVersion(), "anyKeySessions");
-  return mayCoverMore ? "Kvorum-Sessions: all\r\n" : "";
+export function sessionsOffer({ id, client }: WriteIdentity): string {
+  if (id !== undefined) return "Kvorum-Sessions: true\r\n";
+  return client?.coversAnyKeys === false ? "Kvorum-Sessions: all\r\n" : "";
 }

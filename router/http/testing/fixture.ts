@@ -25,7 +25,7 @@ import {
   type WatchIntent,
   type WatchListener,
 } from "#router/routing";
-import { realClock, seededRandom, silentLogger, VirtualClock } from "#runtime";
+import { type Clock, realClock, seededRandom, silentLogger, VirtualClock } from "#runtime";
 import { HttpServer, type HttpServerOptions } from "../server/server.ts";
 
 const noShards = { shards: [], nodes: [] };
@@ -150,7 +150,7 @@ export class HttpFixture {
     const cache = new RouteCache({ ...common, seeds: () => [], self: "1" });
     cache.applyTable(routeTable);
     this.cache = cache;
-    const router = new Router({ ...common, cache, lastSeenMs: () => undefined });
+    const router = routerWithoutShards({ ...common, cache }, serverClock);
     const services = new Services(router, { rpc });
     services.undo = (intent, done) => done(this.#undo(intent));
     this.accounts = services.accounts;
@@ -230,7 +230,7 @@ export class HttpFixture {
 
   #execute(intent: TxnIntent): TxnOutcome | undefined {
     this.attributions.push(intent.attribution);
-    const operation = plainWriteOf(intent);
+    const operation = intent.id === undefined ? plainWriteOf(intent) : undefined;
     if (operation === undefined) {
       this.txns.push(intent);
       return this.onRun(intent);
@@ -301,4 +301,16 @@ export function countAlive(references: readonly WeakRef<object>[]): number {
   setFlagsFromString("--expose-gc");
   (runInNewContext("gc") as () => void)();
   return references.filter((reference) => reference.deref() !== undefined).length;
+}
+
+/** A router that rejects every request for data, and whose placement stores every audit record. */
+function routerWithoutShards(
+  options: Omit<ConstructorParameters<typeof Router>[0], "lastSeenMs">,
+  clock: Clock,
+): Router {
+  const barrier = (): string => "the fixture has no shards";
+  const router = new Router({ ...options, barrier, lastSeenMs: () => undefined });
+  router.admin = (_request, _timeoutMs, done) =>
+    void clock.soon(() => done({ kind: "ok", status: 200, body: {} }));
+  return router;
 }

@@ -5,7 +5,6 @@ import type { TxnOutcome } from "./outcome.ts";
 
 const txn: Txn = {
   ...emptyTxn,
-
   then: [
     { kind: "get", key: Buffer.from("a") },
     { kind: "delete", key: Buffer.from("b") },
@@ -14,9 +13,11 @@ const txn: Txn = {
 
 /** The outcome that the caller gets for this shard response. */
 function reported(response: TxnResponse, replayed: boolean): TxnOutcome | undefined {
+  // A router runs an atomic transaction by two-phase commit after `cross_shard`.
+  const mode = response.kind === "cross_shard" ? "independent" : txn.mode;
   const fixture = new Fixture();
   let outcome: TxnOutcome | undefined;
-  fixture.router.execute({ keyspace: "default", txn, id: "x", timeoutMs: 1_000 }, (o) => {
+  fixture.router.execute({ keyspace: "default", txn: { ...txn, mode }, id: "x", timeoutMs: 1_000 }, (o) => {
     outcome = o;
   });
   expect(commandOf(fixture.writes[0]!).operation).toMatchObject({ kind: "txn", id: "x" });
@@ -59,7 +60,7 @@ it.each<[name: string, encoding: string, txn: Txn, id?: string]>([
   ["a put", "put", independent(put)],
   ["a conditional delete", "delete", independent({ kind: "delete", key, condition: { match: [4] } })],
   ["a put with a TTL", "txn", independent({ ...put, lifetime: { kind: "for", ms: 1_000 } })],
-  ["a put with an idempotency key", "txn", independent(put), "x"],
+  ["a put with an idempotency key", "put", independent(put), "x"],
   ["two puts", "txn", independent(put, put)],
   ["an increment", "txn", independent({ kind: "increment", key, by: 1 })],
   ["an atomic transaction of one put", "txn", { ...emptyTxn, then: [put] }],
@@ -75,8 +76,8 @@ it.each([
 ] as const)("both encodings give the same outcome: $kind", (result) => {
   const fixture = new Fixture();
   const outcomes: TxnOutcome[] = [];
-  for (const id of [undefined, "x"]) {
-    const intent = { keyspace: "default", txn: independent(put), id, timeoutMs: 1_000 };
+  for (const op of [put, { ...put, lifetime: { kind: "for", ms: 1_000 } } as const]) {
+    const intent = { keyspace: "default", txn: independent(op), timeoutMs: 1_000 };
     fixture.router.execute(intent, (outcome) => outcomes.push(outcome));
   }
   const response: TxnResponse = { kind: "applied", succeeded: true, results: [result] };

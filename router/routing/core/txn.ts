@@ -3,9 +3,7 @@ import {
   type Attribution,
   type ClientWrite,
   carriedBytes,
-  gates,
   hasBasicEncoding,
-  hasFeature,
   type IdempotencyRejection,
   type PlainOperation,
   type Txn,
@@ -23,14 +21,9 @@ import type { TxnRequest } from "./txn-request.ts";
 export interface SessionWrite extends ClientWrite {
   /**
    * The session records the write whatever its keys are. All attempts of a write agree on this, so they look
-   * for its record in one place (R59). Needs `gates.anyKeySessions`.
+   * for its record in one place (R59).
    */
   readonly coversAnyKeys?: boolean | undefined;
-}
-
-/** The cluster version that a session's write needs. */
-export function sessionSince({ coversAnyKeys }: SessionWrite): number {
-  return coversAnyKeys === true ? gates.anyKeySessions : gates.clientSessions;
 }
 
 /** Whose idempotency key a transaction has. */
@@ -56,7 +49,7 @@ export interface TxnIntent extends Requested {
   readonly id?: string | undefined;
   /** With `id`, for an atomic transaction: the record does not depend on the transaction's keys (R70). */
   readonly owner?: KeyOwner | undefined;
-  /** In place of `id`: the write belongs to a client session (R59). Needs cluster version 5. */
+  /** In place of `id`: the write belongs to a client session (R59). */
   readonly client?: SessionWrite | undefined;
   /** Recorded with the changes, in keyspaces that keep history. */
   readonly attribution?: Attribution | undefined;
@@ -78,13 +71,12 @@ export type PlainWrite = PlainOperation & { readonly key: Uint8Array };
 
 /**
  * Returns the transaction's only operation if the compact log encoding can express it: an independent put
- * without a TTL, or a delete. With an idempotency key, that depends on the cluster version.
+ * without a TTL, or a delete.
  */
-export function plainWriteOf({ txn, id }: TxnIntent, clusterVersion = 1): PlainWrite | undefined {
+export function plainWriteOf({ txn }: TxnIntent): PlainWrite | undefined {
   const op = txn.then[0];
   if (op === undefined || txn.then.length > 1 || txn.mode !== "independent") return undefined;
-  if (op.keyspace !== undefined || (id !== undefined && !hasFeature(clusterVersion, "clientSessions")))
-    return undefined;
+  if (op.keyspace !== undefined) return undefined;
   const isPlainPut = op.kind === "put" && op.lifetime === undefined && hasBasicEncoding(op);
   const isPlain = isPlainPut || op.kind === "delete";
   return isPlain && op.condition?.latestChangeMicros === undefined ? op : undefined;
@@ -136,7 +128,7 @@ export function crossShardDetail(txn: Txn, keyspace: KeyspaceRoutes, cache: Rout
   const shards = [...new Set(ids)].sort((a, b) => a - b).join(", ");
   const advice =
     keyspace.descriptor.partition === "hash" ? "; keys with the same {tag} are always in the same shard" : "";
-  return `the keys span shards ${shards}, which needs cluster version ${gates.commitSteps}${advice}`;
+  return `the keys span shards ${shards}, but must be in one${advice}`;
 }
 
 /** Whether a put of the transaction names a lease. */

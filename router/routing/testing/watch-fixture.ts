@@ -16,7 +16,6 @@ import {
   encodeRouteTable,
   encodeValueRow,
   type GroupId,
-  gates,
   inRange,
   type KeyspaceDescriptor,
   kvMethods,
@@ -82,16 +81,13 @@ export class WatchFixture extends Fixture {
   floors = 0;
   /** How far the clocks of all leaders are behind the router's. */
   lagMicros = 0;
-  /** The shards behave as in cluster version 4: they ignore `log` and `filter`, and adopt no log. */
-  isLegacy = false;
   #lastId: GroupId;
   readonly #options: Partial<RouterOptions>;
 
   /** @param boundaries - the shard boundaries, as keys of a range keyspace */
   constructor(random: Random, boundaries: readonly string[] = [], options: Partial<RouterOptions> = {}) {
-    const all = { clusterVersion: () => gates.commitTimes, ...options };
-    super([], all);
-    this.#options = all;
+    super([], options);
+    this.#options = options;
     this.#random = random;
     this.keyspace = { id: 1, name: "default", partition: "range", slots: 0, replicas: 1 };
     const bounds = [noBytes, ...boundaries.map((key) => Buffer.from(key)), noBytes];
@@ -346,7 +342,7 @@ export class WatchFixture extends Fixture {
     if (host === undefined) return this.#holder(request);
     const { descriptor } = host;
     const { version } = descriptor.epoch;
-    const shard = this.isLegacy ? host : logOf(host, request.log);
+    const shard = logOf(host, request.log);
     if (shard === undefined)
       return request.version === version
         ? { kind: "no_log", version }
@@ -360,7 +356,7 @@ export class WatchFixture extends Fixture {
         at <= (request.until ?? clock) &&
         commonRange(source.descriptor, request),
     );
-    if (merge !== undefined && !this.isLegacy) {
+    if (merge !== undefined) {
       const { id: group, start, end } = merge.source.descriptor;
       return { kind: "merged", group, at: merge.at, start, end };
     }
@@ -379,7 +375,7 @@ export class WatchFixture extends Fixture {
         revision > after &&
         revision <= until &&
         inRange(key, request.start, request.end) &&
-        (this.isLegacy || request.filter === undefined || matchesFilter(request.filter, key)),
+        (request.filter === undefined || matchesFilter(request.filter, key)),
     );
     const count = 1 + this.#random.below(3);
     const changes = found.slice(0, count);

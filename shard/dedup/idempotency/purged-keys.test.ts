@@ -1,12 +1,5 @@
 import { expect, it } from "vitest";
-import {
-  encodeCommitStep,
-  encodePurge,
-  encodePurgeRequest,
-  keyAfter,
-  type Purge,
-  stepMinClusterVersion,
-} from "#proto";
+import { encodeCommitStep, encodePurge, encodePurgeRequest, keyAfter, type Purge } from "#proto";
 import { ReplicaFixture } from "../../testing/replica-fixture.ts";
 
 const dayMs = 86_400_000;
@@ -29,7 +22,7 @@ it("R120: a shard knows its purged values after a restart, and suspects all beyo
   expect([mayInclude("other", 99, twoDaysMicros), mayInclude(50, 99, twoDaysMicros)]).toEqual([false, true]);
 });
 
-it("R11: the purge of results and its check keep their bytes, and need cluster version 11", () => {
+it("R11: the purge of results and its check keep their bytes", () => {
   const purge = commandOf(only(Buffer.from("k")));
   const check = { kind: "check_purge", revision: 7 } as const;
   const hex = [purge, encodeCommitStep(check)].map((bytes) => Buffer.from(bytes).toString("hex"));
@@ -40,6 +33,4 @@ it("R11: the purge of results and its check keep their bytes, and need cluster v
     "974fc4016bc4026b00c0c3c307",
     "97010203c4016bc4026b00c007",
   ]);
-  expect(new ReplicaFixture().machine.checkClusterVersion(purge, 10)).toContain("needs cluster version 11");
-  expect(stepMinClusterVersion(check)).toBe(11);
 });

@@ -3,7 +3,6 @@ import {
   encodeTrimVersions,
   type GroupId,
   type HistoryLimits,
-  hasFeature,
   type KeyspaceDescriptor,
   trimSlicesMax,
 } from "#proto";
@@ -20,12 +19,8 @@ const ageWaitMs = { min: 250, max: 60_000 } as const;
 /** A sweep visits this many times as much as the writes have saved meanwhile, so that it outruns them. */
 const sweepLead = 4;
 
-/** What the keeper needs to know about the node's clock. */
-interface KeeperTime {
-  readonly clusterVersion: () => number;
-  /** How far the wall clock has stepped forward within the last `withinMs`. */
-  readonly steppedMs: (withinMs: number) => number;
-}
+/** How far the wall clock has stepped forward within the last `withinMs`. */
+type SteppedMs = (withinMs: number) => number;
 
 /**
  * Proposes the entries of key history in the shards that this node leads: the limits, if they differ from the
@@ -34,7 +29,7 @@ interface KeeperTime {
 export class VersionKeeper {
   readonly #shards: MaintenanceContext["shards"];
   readonly #clock: Clock;
-  readonly #time: KeeperTime;
+  readonly #steppedMs: SteppedMs;
   #keyspaces: ReadonlyMap<number, KeyspaceDescriptor> = new Map();
   #keepBytes: number | undefined;
   readonly #limits: MaintenanceQueue;
@@ -43,8 +38,8 @@ export class VersionKeeper {
   readonly #savedBefore = new WeakMap<VersionTable, VersionTable["saved"]>();
   readonly #checkTimer: EarliestTimer;
 
-  constructor(context: MaintenanceContext, time: KeeperTime) {
-    this.#time = time;
+  constructor(context: MaintenanceContext, steppedMs: SteppedMs) {
+    this.#steppedMs = steppedMs;
     this.#shards = context.shards;
     this.#clock = context.clock;
     this.#limits = new MaintenanceQueue(context, {
@@ -120,8 +115,7 @@ export class VersionKeeper {
       (saved.bytes - before.bytes) / versionSlice.bytes,
     );
     const slices = Math.min(2 + Math.floor(sweepLead * savedSlices), trimSlicesMax);
-    const isKnown = hasFeature(this.#time.clusterVersion(), "clusterClock");
-    return encodeTrimVersions(slices, isKnown ? steadyMicros : undefined);
+    return encodeTrimVersions(slices, steadyMicros);
   }
 
   /**
@@ -129,7 +123,7 @@ export class VersionKeeper {
    * window, when the monotonic clock too shows that all earlier versions are old enough (R113).
    */
   #steadyMicros({ limits }: VersionTable): number {
-    const steppedMicros = Math.ceil(this.#time.steppedMs(limits?.keepMs ?? 0) * 1_000);
+    const steppedMicros = Math.ceil(this.#steppedMs(limits?.keepMs ?? 0) * 1_000);
     return Math.max(0, this.#clock.wallMicros() - steppedMicros);
   }
 
@@ -139,15 +133,8 @@ export class VersionKeeper {
     const keepBytes = this.#keepBytes;
     if (keyspace === undefined || keepBytes === undefined) return undefined;
     const { history, partition } = keyspace;
-    const isCompact = limits?.isCompact === true || hasFeature(this.#time.clusterVersion(), "compactHistory");
     const keepMs = history?.keepMs ?? 0;
-    const wanted = {
-      serial: serialOf(keyspace),
-      keepMs,
-      keepBytes,
-      partition,
-      ...(isCompact && { isCompact }),
-    };
+    const wanted = { serial: serialOf(keyspace), keepMs, keepBytes, partition, isCompact: true } as const;
     if (limits === undefined) return history && wanted;
     if (wanted.serial !== limits.serial) return wanted.serial > limits.serial ? wanted : undefined;
     const differs = keepBytes !== limits.keepBytes || wanted.isCompact !== limits.isCompact;

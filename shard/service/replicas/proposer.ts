@@ -132,10 +132,7 @@ export class Proposer {
     if (barrier !== undefined) return reject(barrier);
     const voidResult = proposal.resultIfVoid(shard);
     if (voidResult !== undefined) return done(voidResult);
-    const clusterVersion = this.#clusterVersion();
-    const command = proposal.encode(clusterVersion);
-    const tooNew = shard.machine.checkClusterVersion(command, clusterVersion);
-    if (tooNew !== undefined) return reject(tooNew);
+    const command = proposal.encode(this.#clusterVersion());
     this.#host.propose(group, command, (outcome) =>
       done(outcome.kind === "applied" ? proposal.resultOf(outcome.result) : undecided(outcome)),
     );

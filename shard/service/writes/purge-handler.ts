@@ -69,7 +69,7 @@ export class PurgeHandler {
       encode: (version) =>
         encodePurge({
           ...request,
-          erasesCopies: hasFeature(version, "purgedCopies"),
+          erasesCopies: true,
           erasesResults: hasFeature(version, "lastingKeys"),
           untilMicros: hasFeature(version, "boundedPurges") ? request.untilMicros : undefined,
         }),

@@ -10,17 +10,18 @@ import {
   type DecodedWrite,
   decodeWrite,
   encodeIdempotencyLimits,
+  type Feature,
   type GroupId,
   hasClientIdentity,
   hasFeature,
   type IdempotencyLimits,
   type KeepHistory,
+  missingFeatureText,
   operationTags,
   ProtocolError,
   requestedShard,
   requestHeaderBytes,
   type ShardDescriptor,
-  untimedStepDetail,
   type WriteResponse,
   type WriteResult,
 } from "#proto";
@@ -116,7 +117,7 @@ export class WriteHandler {
     this.#locking = locking;
     this.#clock = clock;
     this.#admission = new WriteAdmission({ clock, host, maxBytes: () => gate.settings().maxInflightBytes });
-    this.#timing = new WriteTiming(clock, () => gate.clusterVersion());
+    this.#timing = new WriteTiming(clock);
     this.#host = host;
     this.#shards = shards;
     this.#gate = gate;
@@ -231,20 +232,17 @@ export class WriteHandler {
   #proposeLimits({ group, idempotency: { limits } }: ShardStateMachine): void {
     const wanted = this.#gate.settings().requestLimits ?? limits;
     const { keepMs, keepPerShard } = wanted;
-    const version = this.#gate.clusterVersion();
-    const separatesResults = hasFeature(version, "separateResults");
-    const separatesKeys = hasFeature(version, "separateKeys");
-    const keysMax = (hasFeature(version, "lastingKeys") ? wanted.keysMax : undefined) ?? limits.keysMax;
+    const hasKeysMax = hasFeature(this.#gate.clusterVersion(), "lastingKeys");
+    const keysMax = (hasKeysMax ? wanted.keysMax : undefined) ?? limits.keysMax;
     const isSame =
       keepMs === limits.keepMs && keepPerShard === limits.keepPerShard && keysMax === limits.keysMax;
-    const isBehind =
-      (separatesResults && !limits.separatesResults) || (separatesKeys && !limits.separatesKeys);
-    if (isSame && !isBehind) return;
+    // The initial limits of a shard, and those that old releases have set, separate neither.
+    if (isSame && limits.separatesResults === true && limits.separatesKeys === true) return;
     const command = encodeIdempotencyLimits({
       keepMs,
       keepPerShard,
-      separatesResults,
-      separatesKeys,
+      separatesResults: true,
+      separatesKeys: true,
       keysMax,
     });
     this.#host.propose(group, command, () => {});
@@ -319,15 +317,22 @@ export class WriteHandler {
     // Reject only a version that is certainly stale. A newer one may be from a split that awaits apply.
     if (current !== undefined && version <= descriptor.epoch.version)
       return { kind: "epoch_mismatch", current };
-    const tooNew = machine.checkClusterVersion(command, this.#gate.clusterVersion(), decoded);
-    if (tooNew !== undefined) return { kind: "not_now", detail: tooNew };
     if (machine.versions.isActive && isUntimed(decoded))
-      return { kind: "bad_command", detail: untimedStepDetail };
+      return { kind: "bad_command", detail: "a transaction over several shards must have a provenance" };
     return (
+      this.#checkVersion(decoded) ??
       this.#checkClusterState(decoded, isRebuild) ??
       this.#checkNodeLimits(decoded, descriptor) ??
       this.#gate.disk.checkWrite(machine, decoded)
     );
+  }
+
+  /** The router retries, because it may have learned of a version before this node (R11). */
+  #checkVersion(decoded: DecodedWrite): WriteResult | undefined {
+    const feature = featureOf(decoded);
+    const version = this.#gate.clusterVersion();
+    if (feature === undefined || hasFeature(version, feature)) return undefined;
+    return { kind: "not_now", detail: missingFeatureText(version, feature, "this write needs") };
   }
 
   #checkClusterState(decoded: DecodedWrite, isRebuild: boolean): WriteResult | undefined {
@@ -335,7 +340,7 @@ export class WriteHandler {
     if (routes === undefined) return undefined;
     if (isForeignWrite(decoded, routes)) return { kind: "standby" };
     const detail = closureReason(decoded, isRebuild, routes);
-    if (detail === undefined || !hasFeature(this.#gate.clusterVersion(), "rebuildWrites")) return undefined;
+    if (detail === undefined) return undefined;
     // The router retries, because the outdated routes may be this node's.
     return { kind: "not_now", detail };
   }
@@ -354,6 +359,13 @@ export class WriteHandler {
       };
     return undefined;
   }
+}
+
+/** The gated feature that a router's command uses, if any. */
+function featureOf({ txn, step }: DecodedWrite): Feature | undefined {
+  if (txn?.commitSizes !== undefined) return "separateWrites";
+  const hasAbortId = step?.kind === "decide" && step.abortId !== undefined;
+  return hasAbortId || step?.kind === "check_purge" ? "lastingKeys" : undefined;
 }
 
 /** Finish, resolve and forget pass all admission limits: the queued writes may be waiting for them (R56). */

@@ -1,4 +1,4 @@
-import { type GroupId, hasFeature, type LeaderTiming, type WriteResponse } from "#proto";
+import type { GroupId, LeaderTiming, WriteResponse } from "#proto";
 import type { Clock } from "#runtime";
 
 /** A write that spends less time on its leader is not reported on. */
@@ -10,14 +10,12 @@ export type Waits = Partial<Omit<LeaderTiming, "commitMs">>;
 /** Measures where a write's time went on its leader, for the log of slow requests. */
 export class WriteTiming {
   readonly #clock: Clock;
-  readonly #clusterVersion: () => number;
   #group = 0;
   #index = 0;
   #commitMs = 0;
 
-  constructor(clock: Clock, clusterVersion: () => number) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#clusterVersion = clusterVersion;
   }
 
   /**
@@ -43,11 +41,7 @@ export class WriteTiming {
     const commitMs = this.#commitMs;
     if (waits === undefined && commitMs < reportedMsMin) return response;
     const { queueMs = 0, snapshotMs = 0, lockMs = 0 } = waits ?? {};
-    if (
-      queueMs + snapshotMs + lockMs + commitMs < reportedMsMin ||
-      !hasFeature(this.#clusterVersion(), "leaderTiming")
-    )
-      return response;
+    if (queueMs + snapshotMs + lockMs + commitMs < reportedMsMin) return response;
     return { ...response, timing: { queueMs, snapshotMs, lockMs, commitMs } };
   }
 }

@@ -6,7 +6,7 @@
 import { ClockSteps, ClusterClock } from "#node";
 import { metaTags, placementGroup } from "#proto";
 import { seededRandom } from "#runtime";
-import { decodeEntry, encodeEntry, TimeWatermark } from "#shard";
+import { TimeWatermark } from "#shard";
 import { EngineWrapper, type Family } from "#storage";
 import { calmPlan } from "../../mutants/calm-plan.ts";
 import { replacing, shadow } from "../../mutants/mutant.ts";
@@ -142,6 +142,8 @@ class HidesStoredTime extends EngineWrapper {
 
 class OmitsSteps extends MachineWrapper {
   override encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
-    return encodeEntry({ ...decodeEntry(super.encodeEntry(commands)), isBounded: false });
+    // Format 2 lacks the four bytes of `steppedS`, so apply learns nothing of the leader's clocks.
+    const entry = super.encodeEntry(commands);
+    return Buffer.concat([Uint8Array.of(2), entry.subarray(1, 9), entry.subarray(13)]);
   }
 }

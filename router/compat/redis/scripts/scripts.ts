@@ -1,6 +1,6 @@
 /** The commands `EVAL`, `EVALSHA`, their read-only forms, and `SCRIPT` (ADR 117). @module */
 import { createHash } from "node:crypto";
-import { gates, hasFeature, latin1Of, type TxnCompare } from "#proto";
+import { latin1Of, type TxnCompare } from "#proto";
 import type { Permissions } from "#router/http";
 import { type CachePeersApi, SharedCache } from "#router/routing";
 import { type Arguments, type CommandSpec, type KeyWork, nameOf, noKeys, noValue } from "../command.ts";
@@ -103,9 +103,6 @@ export class Scripts {
    * @throws ReplyError
    */
   parse(name: string, args: Arguments, { principal: { name: owner } }: Permissions): Step | KeyWork {
-    const version = this.#options.clusterVersion();
-    if (!hasFeature(version, "marks"))
-      throw new ReplyError(`ERR scripts need cluster version ${gates.marks}, not ${version}`);
     if (name === "SCRIPT") return this.#parseSubcommand(args, owner);
     const [, text = noValue, count = noValue, ...rest] = args;
     const keyCount = integerIn(count);

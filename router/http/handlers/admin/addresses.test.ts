@@ -1,6 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { encodeFrames, multiplexType } from "#client/shared";
-import { gates } from "#proto";
 import { seededRandom } from "#runtime";
 import { firstClusterId, recoveredClusterId } from "#transport";
 import { parseTokenFile, type TokenRule } from "../../auth/access.ts";
@@ -23,7 +22,7 @@ it("R123: a token for any keys gets the addresses, and /readyz names the same cl
   expect((await f.server.inject({ url: "/readyz" })).headers["kvorum-cluster"]).toBe(clusterId);
 });
 
-it("gives no addresses that may be outdated, or that a client could verify only in part", () => {
+it("gives no addresses that may be outdated", () => {
   const exchange = {
     permissions: { scopes: [{ level: "read" }] },
     query: () => ({ timeoutMs: () => 1_000 }),
@@ -32,10 +31,7 @@ it("gives no addresses that may be outdated, or that a client could verify only 
   } as unknown as Exchange;
   const cache = { clusterId: "c", nodes: [{ id: 1, name: "n1", http: "a:1" }], mayBeStale: false };
   const stale = { ...cache, mayBeStale: true };
-  expect(() => serveAddresses(exchange, stale, gates.discovery)).toThrow(
-    expect.objectContaining({ code: "unavailable" }),
-  );
-  expect(() => serveAddresses(exchange, cache, gates.discovery - 1)).toThrow(/needs cluster version 10/);
+  expect(() => serveAddresses(exchange, stale)).toThrow(expect.objectContaining({ code: "unavailable" }));
 });
 
 describe("a request for another cluster (R137)", () => {

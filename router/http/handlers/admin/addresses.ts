@@ -4,7 +4,6 @@ import { Problem } from "../../api/problem.ts";
 import { authoriseLevel } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
 import type { Exchange } from "../../server/exchange.ts";
-import { requireFeature } from "./cluster-version.ts";
 
 /**
  * `GET /v1/addresses`: the nodes' advertised addresses, from this router's cache.
@@ -13,15 +12,12 @@ import { requireFeature } from "./cluster-version.ts";
 export function serveAddresses(
   exchange: Exchange,
   cache: Pick<RouteCache, "clusterId" | "nodes" | "mayBeStale">,
-  clusterVersion: number,
 ): void {
   authoriseLevel(exchange.permissions, "read");
   exchange.query().timeoutMs();
   requireType(exchange, "application/json");
   // An outdated list would make a client forget the nodes that have joined since.
   if (cache.mayBeStale || cache.nodes.length === 0) throw new Problem("unavailable", staleRoutesText);
-  // A client could verify only the upgraded nodes, and would send all its requests to those.
-  requireFeature(clusterVersion, "discovery", "discovery");
   const addresses: ApiType<"Addresses"> = {
     cluster_id: cache.clusterId,
     nodes: cache.nodes.map(({ name, http }) => ({ name, address: http })),

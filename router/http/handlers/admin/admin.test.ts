@@ -163,7 +163,9 @@ describe("requests forwarded to placement", () => {
     const fixture = createFixture();
     const response = await send(fixture, sent);
     expect(response.statusCode).toBe(200);
-    expect(fixture.adminRequests).toEqual([{ operation, parameters }]);
+    expect(fixture.adminRequests.map(({ audit: _, ...request }) => request)).toEqual([
+      { operation, parameters },
+    ]);
   });
 
   it("a replay is reported only to a caller that sent the key", async () => {
@@ -708,21 +710,3 @@ describe("events", () => {
     await closed;
   });
 });
-
-it.each([
-  { name: "n1", nodes: 1, want: [200, { name: "n1", reason: "why" }] },
-  { name: "n1", nodes: 0, want: [409, { code: "blocked", blockers: [{ reason: "why" }] }] },
-  { name: "n9", nodes: 1, want: [404, { code: "not_found" }] },
-])(
-  "R72: can-stop for $name under an older leader that can lose $nodes nodes",
-  async ({ name, nodes, want }) => {
-    const fixture = createFixture();
-    fixture.onAdmin = ({ operation, parameters }) => {
-      if (operation === "nodes.canStop") return { kind: "error", code: "no_such_route", detail: "unknown" };
-      if (parameters["name"] === "n9") return { kind: "error", code: "not_found", detail: "no n9" };
-      return ok(200, { can_lose: { nodes, reason: "why" } });
-    };
-    const response = await send(fixture, { method: "GET", url: `/v1/admin/nodes/${name}/can-stop` });
-    expect([response.statusCode, response.json()]).toMatchObject(want);
-  },
-);

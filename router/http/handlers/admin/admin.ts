@@ -16,7 +16,6 @@ import type { Query } from "../../request/query.ts";
 import type { Target } from "../../request/target.ts";
 import { type Exchange, fieldValue } from "../../server/exchange.ts";
 import type { ServerExchange } from "../../server/server-exchange.ts";
-import { checkCanStop } from "./can-stop.ts";
 import { EventStreams } from "./event-streams.ts";
 import { sendTokenRequest, type TokenRequestOptions } from "./tokens.ts";
 
@@ -68,11 +67,6 @@ export class AdminHandlers {
     const request = readRequest(exchange, parameters, body);
     const timeoutMs = query.timeoutMs();
     const deadlineMs = this.#options.clock.nowMs() + timeoutMs;
-    if (request.operation === "nodes.canStop") {
-      const remainingMs = (): number => Math.max(1, deadlineMs - this.#options.clock.nowMs());
-      checkCanStop(this.#options.router, request, remainingMs, (outcome) => this.#respond(exchange, outcome));
-      return;
-    }
     if (isForTokens(exchange)) {
       sendTokenRequest(request, timeoutMs, this.#options, (outcome, isReplay = false) => {
         exchange.audit?.note({ isReplay });

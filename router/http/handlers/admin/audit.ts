@@ -5,7 +5,6 @@ import { badParameter } from "../../request/query.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import type { Backend } from "../../server/service.ts";
 import { type NodeName, problemOf } from "../failures.ts";
-import { requireFeature } from "./cluster-version.ts";
 
 /**
  * `GET /v1/admin/audit`.
@@ -26,7 +25,6 @@ export function serveAudit(exchange: Exchange, { router, services }: Backend, no
   if (cursor !== undefined && !/^[1-9]\d{0,14}$/.test(cursor))
     throw badParameter("cursor", "must be the cursor of a page of audit records");
   const timeoutMs = query.timeoutMs();
-  requireFeature(router.clusterVersion(), "audit", "the audit log");
   const request = { operation: "audit.list", parameters: { since, until, by, type, limit, cursor } };
   const respond = (outcome: AdminOutcome): void => {
     const head = `Kvorum-Served-By: ${nodeName(outcome.servedBy)}\r\n`;

@@ -14,17 +14,13 @@ function setUp() {
   return { fixture, post };
 }
 
-it("a reservation needs write access to every key (R89), and cluster version 6", async () => {
+it("a reservation needs write access to every key (R89)", async () => {
   const { post } = setUp();
   const forbidden = { code: "forbidden" };
   expect(await post(valid, "reader")).toMatchObject(forbidden);
   expect(await post({ id: valid.id }, "reader")).toMatchObject(forbidden);
   expect(await post({ ...valid, keys: [{ key: "u/1" }, { key: "v/1" }] })).toMatchObject(forbidden);
   expect(await post({ ...valid, keys: [{ key: "u/1", keyspace: "other" }] })).toMatchObject(forbidden);
-  expect(await post(valid)).toEqual({
-    state: "unavailable",
-    detail: "reservations need cluster version 6, not 1",
-  });
 });
 
 it("an invalid reservation is rejected with the name of the field", async () => {

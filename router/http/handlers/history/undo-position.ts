@@ -33,7 +33,6 @@ export function positionFields(at: UndoPosition): readonly unknown[] {
 
 /** @throws ProtocolError */
 export function readPosition(f: FieldReader): UndoPosition {
-  const readFlag = (): boolean | undefined => f.optional((r) => r.boolean());
   const { key, ...leading } = {
     untilMicros: readTimeMicros(f),
     resolvedMicros: readTimeMicros(f),
@@ -44,15 +43,15 @@ export function readPosition(f: FieldReader): UndoPosition {
     kept: readSpans(f),
     hasGrown: f.boolean(),
     surveys: f.integer(),
+    linkedBytes: f.integer(),
+    isDivided: f.boolean(),
+    hasRecords: f.boolean(),
+    hasBypassed: f.boolean(),
   };
-  // The cursor of a router of an earlier release lacks some or all of these.
+  // The cursor of a router of release 0.10.0 lacks these.
   const { micros, summary, ...trailing } = {
-    linkedBytes: f.optional((r) => r.integer()) ?? 0,
-    isDivided: readFlag() ?? (leading.pass === "linked" && key !== undefined),
-    hasRecords: readFlag() ?? false,
-    hasBypassed: readFlag() ?? false,
     linkedUntilMicros: f.optional(readTimeMicros) ?? leading.untilMicros,
-    hasMatch: readFlag() ?? true,
+    hasMatch: f.optional((r) => r.boolean()) ?? true,
     wholeMicros: f.optional(readTimeMicros) ?? 0,
     micros: f.optional(readTimeMicros),
     summary: readNested(f, readSummary),

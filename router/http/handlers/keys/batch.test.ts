@@ -20,21 +20,12 @@ function post(
 }
 
 describe("a batch", () => {
-  it.each([
-    { version: 1, plain: 2, shared: 0 },
-    { version: 4, plain: 0, shared: 1 },
-  ])("in bulk has $shared shared commands at cluster version $version (R11)", async (expected) => {
-    const { version, plain, shared } = expected;
-    const fixture = createFixture({
-      compatService: ({ router }) => {
-        Object.assign(router, { clusterVersion: () => version });
-        return { register: () => {} };
-      },
-    });
+  it("in bulk has one shared command", async () => {
+    const fixture = createFixture();
     fixture.onRun = () => ({ kind: "failed", code: "unavailable", detail: "", attempts: 0 });
     const ops = ["a", "b"].map((key) => ({ put: { key, value: "1", if_revision: 0 } }));
     await post(fixture, { ops }, { "kvorum-bulk": "1" });
-    expect([fixture.writes.length, fixture.txns.length]).toEqual([plain, shared]);
+    expect([fixture.writes.length, fixture.txns.length]).toEqual([0, 1]);
   });
 
   it("runs each kind of operation, and returns the results in order", async () => {

@@ -1,4 +1,4 @@
-import { type Attribution, batchIdempotencyKey, gates, hasFeature, type TxnOpSuccess } from "#proto";
+import { type Attribution, batchIdempotencyKey, type TxnOpSuccess } from "#proto";
 import {
   executeGroup,
   executeInBulk,
@@ -32,7 +32,7 @@ const operationsMax = 1_000;
 const readBytesMax = 16 * 1024 * 1024;
 
 export interface BatchOptions {
-  readonly router: Pick<Router, "read" | "execute" | "clusterVersion" | "largeReads" | "stats">;
+  readonly router: Pick<Router, "read" | "execute" | "largeReads" | "stats">;
   readonly cache: Pick<RouteCache, "keyspace" | "lookup">;
   readonly nodeName: NodeName;
   readonly clock: Clock;
@@ -57,13 +57,10 @@ export class BatchHandler {
     );
     const id = idempotencyKey(exchange);
     const attribution = readAttribution(exchange);
-    // An earlier cluster version has no command for several operations (R11).
-    const isBulk = readBulk(exchange) && hasFeature(this.#options.router.clusterVersion(), "txns");
+    const isBulk = readBulk(exchange);
     const freshness = readFreshness(query);
     const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
     const sizes = query.take("groups");
-    if (sizes !== undefined && !hasFeature(this.#options.router.clusterVersion(), "derivedKeys"))
-      throw badParameter("groups", `needs cluster version ${gates.derivedKeys}`);
     const groups = sizes === undefined ? undefined : readGroups(sizes, operations);
     exchange.countOperations(operations.length);
     const isRead = operations.every(({ name }) => name === "get");

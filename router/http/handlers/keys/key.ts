@@ -16,7 +16,7 @@ import { type PurgeOptions, PurgeRequest, purgeCursorAfter, unfinishedPurge } fr
 import { keysChangedBy, resultFields } from "../results.ts";
 
 export interface KeyOptions extends PurgeOptions {
-  readonly router: Pick<Router, "read" | "execute" | "purge" | "clusterVersion">;
+  readonly router: Pick<Router, "read" | "execute" | "purge">;
   readonly nodeName: NodeName;
 }
 
@@ -118,7 +118,7 @@ export class KeyHandlers {
     };
     executeOps(router, intent, (outcome) => {
       exchange.audit?.note({ count: keysChangedBy(outcome) });
-      const offer = sessionsOffer(intent, router);
+      const offer = sessionsOffer(intent);
       if (purge === undefined || outcome.kind !== "deleted")
         return this.#respondToWrite(exchange, outcome, offer);
       purge.run((purged) => {

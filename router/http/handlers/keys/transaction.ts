@@ -14,7 +14,7 @@ import { type NodeName, problemOf, servedHead } from "../failures.ts";
 import { resultFields } from "../results.ts";
 
 export interface TransactionOptions {
-  readonly router: Pick<Backend["router"], "execute" | "clusterVersion">;
+  readonly router: Pick<Backend["router"], "execute">;
   readonly services: Pick<Backend["services"], "reservations">;
   readonly nodeName: NodeName;
   readonly limits: () => { readonly maxValueBytes: number };
@@ -64,7 +64,7 @@ export class TransactionHandler {
       router.execute(passed, (outcome) => {
         if (id !== undefined) services.reservations.release(id);
         const shown = omitsResults ? withoutResults(outcome) : outcome;
-        this.#respond(exchange, format, shown, sessionsOffer(identity, router));
+        this.#respond(exchange, format, shown, sessionsOffer(identity));
       });
     if (id === undefined) services.reservations.exclusions.pass(intent, execute);
     else execute(intent);

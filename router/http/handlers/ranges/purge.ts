@@ -2,7 +2,7 @@
  * `purge=true` on a delete: after the delete, the versions of its keys are erased too.
  * @module
  */
-import { type Attribution, gates, hasFeature, noAttribution, noBytes, timeMicrosMax } from "#proto";
+import { type Attribution, noAttribution, noBytes, timeMicrosMax } from "#proto";
 import type { PurgeIntent, PurgeOutcome, Router } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem } from "../../api/problem.ts";
@@ -10,7 +10,7 @@ import { cursorOf, positionOf } from "../../request/key-range.ts";
 import { badParameter, type Query } from "../../request/query.ts";
 
 export interface PurgeOptions {
-  readonly router: Pick<Router, "purge" | "clusterVersion">;
+  readonly router: Pick<Router, "purge">;
   readonly clock: Clock;
 }
 
@@ -27,25 +27,16 @@ export class PurgeRequest {
   readonly #intent: PurgeIntent;
   readonly #deadlineMs: number;
 
-  /**
-   * Create it before the delete, which must not happen if the purge cannot.
-   * @throws Problem
-   */
+  /** Create it before the delete, whose duration counts against the timeout. */
   constructor(options: PurgeOptions, intent: PurgeIntent) {
-    const version = options.router.clusterVersion();
-    if (!hasFeature(version, "commitTimes")) {
-      const detail = `purge needs cluster version ${gates.commitTimes}, and the cluster is at ${version}: a node runs an older version`;
-      throw new Problem("unavailable", detail, { outcome: "not_applied" });
-    }
     this.#options = options;
     this.#intent = intent;
     this.#deadlineMs = options.clock.nowMs() + intent.timeoutMs;
   }
 
   /** The attribution of the delete before the purge. With it, the delete also works on a full disk (R36). */
-  attributionOf(given: Attribution | undefined): Attribution | undefined {
-    const isKnown = hasFeature(this.#options.router.clusterVersion(), "purgedCopies");
-    return isKnown ? { ...noAttribution, ...given, isPurge: true } : given;
+  attributionOf(given: Attribution | undefined): Attribution {
+    return { ...noAttribution, ...given, isPurge: true };
   }
 
   run(done: (outcome: PurgeOutcome) => void): void {

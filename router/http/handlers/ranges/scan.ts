@@ -33,7 +33,7 @@ const readTypes = [types.page, types.lines];
 const pageSize = { limit: 100, maxBytes: 4 * 1024 * 1024 };
 
 export interface ScanOptions extends PurgeOptions {
-  readonly router: Pick<Router, "scan" | "deleteRange" | "purge" | "clusterVersion">;
+  readonly router: Pick<Router, "scan" | "deleteRange" | "purge">;
   readonly nodeName: NodeName;
 }
 

@@ -14,10 +14,7 @@ const ids = {
   unknown: "lgHEAQDN6mCRCcQAxAA",
 };
 
-/**
- * The fixture's router is at cluster version 1, so it responds with 503 to every request that passes the
- * checks.
- */
+/** The fixture's router has no shards, so it responds with 503 to every request that passes the checks. */
 it.each<[string, "POST" | "DELETE", string, object | undefined, number]>([
   ["all", "POST", "", undefined, 503],
   ["prefixed", "POST", "", { prefix: "a/b" }, 503],
@@ -48,7 +45,7 @@ it.each<[string, "POST" | "DELETE", string, object | undefined, number]>([
   };
   const response = await createFixture({ tokens }).server.inject(request);
   expect(response.statusCode).toBe(status);
-  if (status === 503) expect(response.json().detail).toContain("need cluster version 5");
+  if (status === 503) expect(response.json().detail).toContain("has no shards");
 });
 
 it.each<[string, "GET" | "DELETE", string, number]>([
@@ -68,8 +65,7 @@ it.each<[string, "GET" | "DELETE", string, number]>([
     headers,
   });
   expect(response.statusCode).toBe(status);
-  if (status === 503)
-    expect(response.json().detail).toContain(`need cluster version ${method === "GET" ? 6 : 5}`);
+  if (status === 503) expect(response.json().detail).toContain("has no shards");
 });
 
 it("a read cannot combine a snapshot with a consistency level", async () => {

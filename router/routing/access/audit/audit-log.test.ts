@@ -9,7 +9,7 @@ const actor = { by: "app", address: "192.0.2.7", protocol: "http" };
 const event = { ...actor, type: "data", operation: "deleteRange", target: "" } as const;
 
 /** An audit log whose placement commits each request after 2 ms, while it is up. */
-function fixture(version = 6) {
+function fixture() {
   const clock = new VirtualClock();
   const placement = { isUp: true, requests: 0, entries: new Map<string, AuditEntry>() };
   const lines: object[] = [];
@@ -18,7 +18,6 @@ function fixture(version = 6) {
     clock,
     random: seededRandom(1),
     logger: { ...silentLogger, info: (fields) => lines.push(fields) },
-    clusterVersion: () => version,
     admin: ({ audit = [] }, timeoutMs, done) => {
       placement.requests += 1;
       if (!placement.isUp)
@@ -34,7 +33,7 @@ function fixture(version = 6) {
     const [trail, startMs] = [log.begin(event), clock.nowMs()];
     log.whenStored(trail, () => {
       waitsMs.push(clock.nowMs() - startMs);
-      if (placement.isUp && version === 6) expect(placement.entries.has(trail.entry.key)).toBe(true);
+      if (placement.isUp) expect(placement.entries.has(trail.entry.key)).toBe(true);
       log.end(trail, { outcome: "ok", count: 1 });
     });
   };
@@ -102,14 +101,6 @@ it("R84: a flood of rejections costs a bounded number of records and log lines, 
   expect([stored().length, log.stats.rejectedCredentials.http]).toEqual([samplesMax + 1, 4_000]);
   expect(stored().reduce((sum, { count = 0 }) => sum + count, 0)).toBe(4_000);
   expect(lines.length).toBeLessThan(6 * (samplesMax + 1));
-});
-
-it("R11: below version 6 a record goes only to the process's log", () => {
-  const { clock, placement, log, lines, operate, waitsMs } = fixture(5);
-  operate();
-  clock.advance(10_000);
-  expect([placement.requests, waitsMs, lines.length]).toEqual([0, [0], 2]);
-  expect(log.ifApplied(event)).toBeUndefined();
 });
 
 it.each<[unknown, string]>([

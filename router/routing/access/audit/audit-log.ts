@@ -1,4 +1,4 @@
-import { type AuditEntry, type AuditType, auditTypes, formatTime, hasFeature } from "#proto";
+import { type AuditEntry, type AuditType, auditTypes, formatTime } from "#proto";
 import type { Cancel, Clock, Logger, Random } from "#runtime";
 import type { Admin } from "../../core/calls/admin-call.ts";
 import { AuditOutbox } from "./outbox.ts";
@@ -43,13 +43,9 @@ export interface AuditLogOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly admin: Admin;
-  readonly clusterVersion: () => number;
 }
 
-/**
- * A process's side of the audit log (R84). Every record goes to the process's log and, from `gates.audit` on,
- * to placement.
- */
+/** A process's side of the audit log (R84). Every record goes to the process's log and to placement. */
 export class AuditLog {
   readonly stats: { dropped: number; readonly rejectedCredentials: Record<CredentialProtocol, number> } = {
     dropped: 0,
@@ -121,8 +117,7 @@ export class AuditLog {
   }
 
   /** The `audit` of an admin request: what placement stores if it applies the change. */
-  ifApplied(subject: AuditTrail | AuditEvent): readonly AuditEntry[] | undefined {
-    if (!hasFeature(this.#options.clusterVersion(), "audit")) return undefined;
+  ifApplied(subject: AuditTrail | AuditEvent): readonly AuditEntry[] {
     const entry = "entry" in subject ? subject.entry : this.#entryOf(subject);
     return [{ ...entry, version: appliedVersion, outcome: "ok" }];
   }
@@ -204,8 +199,7 @@ export class AuditLog {
   #publish(entry: AuditEntry): void {
     const { key, version: _, atMicros, ...fields } = entry;
     this.#options.logger.info({ audit: { key, time: formatTime(atMicros), ...fields } }, "audit");
-    // An older placement leader knows no audit log (R11).
-    if (!hasFeature(this.#options.clusterVersion(), "audit") || this.#outbox.add(entry)) return;
+    if (this.#outbox.add(entry)) return;
     // An operation publishes its start and its result, which count as one record.
     if (entry.outcome === "started") return;
     this.stats.dropped += 1;

@@ -1,6 +1,5 @@
 import {
   addressOf,
-  hasFeature,
   type NodeId,
   ProtocolError,
   type TokenReply,
@@ -30,7 +29,6 @@ export interface TokenSyncOptions {
   readonly rpc: Pick<Rpc, "call" | "serve">;
   readonly cache: Pick<RouteCache, "placementLeader" | "placementMembers" | "nodes">;
   readonly rates: Pick<RateLimits, "set">;
-  readonly clusterVersion: () => number;
   /** This process's node; absent in a stateless router. */
   readonly self?: NodeId | undefined;
 }
@@ -82,12 +80,11 @@ export class TokenSync {
 
   /**
    * Keeps a starting process out of a load balancer while it would reject every stored token. Call it only
-   * when the process is ready otherwise. Once empty, the result stays so, also when the cluster version
-   * rises.
+   * when the process is ready otherwise. Once empty, the result stays so.
    */
   notReadyReasons(): readonly string[] {
-    const { clock, clusterVersion } = this.#options;
-    const isMissing = this.table.version === undefined && hasFeature(clusterVersion(), "storedTokens");
+    const { clock } = this.#options;
+    const isMissing = this.table.version === undefined;
     if (isMissing && clock.nowMs() < this.#unreadyUntilMs) return ["the stored tokens are not loaded"];
     this.#unreadyUntilMs = Number.NEGATIVE_INFINITY;
     return [];
@@ -100,12 +97,9 @@ export class TokenSync {
   }
 
   #poll(): void {
-    const { clock, clusterVersion } = this.#options;
+    const { clock } = this.#options;
     const { table } = this;
-    // No token is stored below this version, and an older node cannot serve the request (R11).
-    const isTooEarly = !hasFeature(clusterVersion(), "storedTokens");
-    if (isTooEarly) this.#confirmedAtMs = clock.nowMs();
-    const to = isTooEarly ? undefined : (this.#leader ?? this.#nextMember());
+    const to = this.#leader ?? this.#nextMember();
     if (to === undefined) return this.#pollLater();
     const uses = table.unreportedUses();
     const wasNamed = this.#leader !== undefined;

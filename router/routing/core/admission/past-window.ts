@@ -1,4 +1,4 @@
-import { formatTime, gates, hasFeature, type KeyspaceDescriptor, keepsHistory } from "#proto";
+import { formatTime, type KeyspaceDescriptor, keepsHistory } from "#proto";
 import type { Failure } from "../outcome.ts";
 
 /**
@@ -12,20 +12,11 @@ export function beforeWindow(micros: number, earliestMicros: number): Failure {
 }
 
 /**
- * Returns the reason, if the router knows one, why a keyspace's past cannot be read. A node below
- * `gates.commitTimes` would ignore the time, and return the present.
+ * Returns the reason, if the router knows one, why a keyspace's past cannot be read.
  * @param micros - undefined for a listing without a latest time
  */
-export function checkPast(
-  keyspace: KeyspaceDescriptor,
-  clusterVersion: number,
-  micros: number | undefined,
-): Failure | undefined {
+export function checkPast(keyspace: KeyspaceDescriptor, micros: number | undefined): Failure | undefined {
   const { name, recoveredMicros = 0 } = keyspace;
-  if (!hasFeature(clusterVersion, "commitTimes")) {
-    const detail = `key history needs cluster version ${gates.commitTimes}, and the cluster is at ${clusterVersion}: a node runs an older version`;
-    return { kind: "failed", code: "unavailable", detail, attempts: 0 };
-  }
   if (!keepsHistory(keyspace)) {
     const detail = `keyspace ${name} keeps no key history; switch it on with: kvorum keyspaces set ${name} --history 24h`;
     return { kind: "failed", code: "compacted", detail, attempts: 0 };

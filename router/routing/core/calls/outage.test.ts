@@ -1,13 +1,5 @@
 import { describe, expect, it } from "vitest";
-import {
-  appendReadRejection,
-  ByteWriter,
-  cutMethod,
-  decodeCutRequest,
-  emptyTxn,
-  gates,
-  kvMethods,
-} from "#proto";
+import { appendReadRejection, ByteWriter, cutMethod, decodeCutRequest, emptyTxn, kvMethods } from "#proto";
 import {
   Fixture,
   keyspace,
@@ -40,7 +32,7 @@ class Outage extends Fixture {
   readonly outcomes: ({ readonly kind: string } & Partial<Omit<Failure, "kind">>)[] = [];
 
   constructor() {
-    super([], { limits: { requests: 100, bytes: 2 ** 20 }, clusterVersion: () => gates.cutLabels });
+    super([], { limits: { requests: 100, bytes: 2 ** 20 } });
     const routes = [
       { shard: shard(healthy, 0, 256, { end: middle }), leader: 1 },
       { shard: shard(failing, 0, 256, { start: middle }), leader: 2 },

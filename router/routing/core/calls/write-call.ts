@@ -4,7 +4,6 @@ import {
   type Code,
   type CommitResponse,
   decodeCommitResponse,
-  hasFeature,
   isVacancy,
   type KvOperation,
   kvMethods,
@@ -111,8 +110,7 @@ export class WriteCall extends Call {
   }
 
   override get method(): number {
-    const isMarked = this.isRebuild && hasFeature(this.context.clusterVersion(), "rebuildWrites");
-    return isMarked ? kvMethods.rebuildWrite : kvMethods.write;
+    return this.isRebuild ? kvMethods.rebuildWrite : kvMethods.write;
   }
 
   override expire(detail: string): void {

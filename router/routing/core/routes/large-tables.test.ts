@@ -1,15 +1,7 @@
 // @module-tag slow
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import {
-  decodeRouteTable,
-  encodeRouteTable,
-  noBytes,
-  type Route,
-  routePageBytes,
-  routesMethod,
-  type ShardDescriptor,
-} from "#proto";
+import { noBytes, type Route, routePageBytes, routesMethod, type ShardDescriptor } from "#proto";
 import { Fixture, keyspace, shard, table } from "../../testing/fixture.ts";
 import { RouteMap } from "./route-map.ts";
 
@@ -142,16 +134,6 @@ it("a fetch that deltas overtake still fills the gaps", () => {
   });
   expect(shardsOf(client)).toBe(shardsOf(server));
   expect(client.cache.stats.fetchFailures).toBe(0);
-});
-
-it("R11: an older build fetches and serves the whole table, which is encoded once per version", () => {
-  const server = largeServer();
-  expect(new Set([serve(server, noBytes), serve(server, noBytes)]).size).toBe(1);
-  split(server, 0);
-  expect(decodeRouteTable(serve(server, noBytes)).routes.length).toBe(10_001);
-  const client = new Fixture(tiling(10_000).slice(0, 1));
-  expect(refresh(client, () => encodeRouteTable(server.cache.table()))).toHaveLength(1);
-  expect(shardsOf(client)).toBe(shardsOf(server));
 });
 
 it("a fetch brings a merge that a new leader has inherited, but that its predecessor never pushed", () => {

@@ -3,7 +3,9 @@ import { describe, expect, it } from "vitest";
 import {
   decodeRouteTable,
   encodeRouteDelta,
+  encodeRouteRequest,
   encodeRouteTable,
+  noBytes,
   type Route,
   type RouteTable,
   routesMethod,
@@ -206,8 +208,9 @@ describe("fetching", () => {
   it("other processes are served the cached table", () => {
     const fixture = new Fixture();
     fixture.cache.serve();
+    const request = encodeRouteRequest({ known: fixture.cache.version, from: { keyspace: 0, key: noBytes } });
     let reply: Uint8Array | undefined;
-    fixture.rpc.served.get(routesMethod)?.(from, new Uint8Array(0), (body) => {
+    fixture.rpc.served.get(routesMethod)?.(from, request, (body) => {
       reply = body;
     });
     expect(decodeRouteTable(reply!)).toEqual(fixture.cache.table());

@@ -56,21 +56,12 @@ export function serveRoutePages(
   map: RouteMap,
   metadataOf: () => RouteMetadata,
 ): void {
-  /** The last response to an older build. A large table is encoded once per version. */
-  let whole: { readonly version: RouteVersion; readonly body: Uint8Array } | undefined;
   rpc.serve(routesMethod, (_from, body, reply) => {
     const metadata = metadataOf();
-    const { version } = metadata;
-    // A small table is always sent, because it includes what replicas have said since its version.
-    const suffices = (known: RouteVersion): boolean =>
-      map.size > smallTableRoutesMax && compareRouteVersions(known, version) >= 0;
-    if (body.length === 0) {
-      if (whole === undefined || !suffices(whole.version))
-        whole = { version, body: encodeRoutePage(pageOf(map, metadata)) };
-      return reply(whole.body);
-    }
     const { known, from } = decodeRouteRequest(body);
-    const page = suffices(known)
+    // A small table is always sent, because it includes what replicas have said since its version.
+    const isKnown = map.size > smallTableRoutesMax && compareRouteVersions(known, metadata.version) >= 0;
+    const page = isKnown
       ? { table: { ...metadata, routes: [] }, next: undefined }
       : pageOf(map, metadata, from, routePageBytes);
     reply(encodeRoutePage(page));

@@ -33,8 +33,7 @@ export interface SnapshotId extends SnapshotScope {
 }
 
 /**
- * Random bytes, and then the time of opening. Earlier releases reject an id with a further field, but accept
- * a nonce of any length.
+ * Random bytes, and then the time of opening.
  * @param openedMs - wall clock in ms since 1970
  */
 export function newNonce(random: Random, openedMs: number): Uint8Array {
@@ -43,7 +42,7 @@ export function newNonce(random: Random, openedMs: number): Uint8Array {
   return Buffer.concat([Buffer.from(random.hex(randomBytes), "hex"), time]);
 }
 
-/** Undefined if an earlier release has opened the snapshot. */
+/** Undefined if the nonce has no time, as in the ids that old releases have stored. */
 export function openedMsOf({ nonce }: SnapshotId): number | undefined {
   const hasTime = nonce.length === randomBytes + timeBytes;
   return hasTime ? Buffer.from(nonce).readUIntBE(randomBytes, timeBytes) : undefined;

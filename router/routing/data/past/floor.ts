@@ -2,7 +2,7 @@
  * Raises the clocks of a keyspace's shards, so that a restore's revisions exceed its source's.
  * @module
  */
-import { floorLeadMsMax, formatTime, gates, hasFeature, noBytes, timeMicrosMax } from "#proto";
+import { floorLeadMsMax, formatTime, noBytes, timeMicrosMax } from "#proto";
 import type { Context } from "../../core/calls/call.ts";
 import type { Failure } from "../../core/outcome.ts";
 import { all, orFail, type Procedure, rejection, wait } from "../../core/procedure.ts";
@@ -29,8 +29,6 @@ export function* raiseFloor(
   { revision, timeoutMs }: FloorIntent,
 ): Procedure<FloorOutcome> {
   const { clock } = context;
-  if (!hasFeature(context.clusterVersion(), "commitTimes"))
-    throw rejection("blocked", `a revision floor needs cluster version ${gates.commitTimes}`);
   if (revision > clock.wallMicros() + floorLeadMsMax * 1_000) {
     const detail = `revision: ${formatTime(revision)} is more than 24 hours ahead of this node's clock`;
     throw rejection("bad_parameter", detail);

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { encodeKey, encodeValueRow, noBytes, slotBoundary } from "#proto";
+import { noBytes, slotBoundary } from "#proto";
 import { Fixture, respondToScan, scanOf, shard } from "../../testing/fixture.ts";
 import type { CountIntent, CountOutcome } from "./count.ts";
 
@@ -9,10 +9,6 @@ const two = [
 ];
 const bytes = (...parts: (Uint8Array | string)[]): Uint8Array =>
   new Uint8Array(Buffer.concat(parts.map((part) => Buffer.from(part))));
-const row = (key: string): Uint8Array[] => [
-  encodeKey(Buffer.from(key), "hash", 256),
-  encodeValueRow({ revision: 1, contentType: "", value: noBytes }),
-];
 
 function count(fixture: Fixture, more: Partial<CountIntent> = {}): CountOutcome[] {
   const outcomes: CountOutcome[] = [];
@@ -24,31 +20,26 @@ function count(fixture: Fixture, more: Partial<CountIntent> = {}): CountOutcome[
 
 const restOf = ([outcome]: CountOutcome[]) => (outcome?.kind === "counted" ? outcome.rest : []);
 
-it("R11: counts the keys that an older replica returns, and continues at its rest", () => {
+it("adds the counts of the shards, and continues where one has stopped", () => {
   const fixture = new Fixture(two);
   const outcomes = count(fixture);
   expect(fixture.scans.map(scanOf)).toMatchObject(
     Array(2).fill({ countOnly: true, keysOnly: true, limit: 5 }),
   );
-  respondToScan(fixture.scans[0], {
-    rows: [...row("a"), ...row("b")],
-    rest: bytes("c"),
-    upTo: slotBoundary(64),
-  });
-  respondToScan(fixture.scans[1], { rows: row("z") });
+  respondToScan(fixture.scans[0], { count: 2, upTo: slotBoundary(64) });
+  respondToScan(fixture.scans[1], { count: 1 });
   expect(outcomes).toMatchObject([{ count: 3, shards: [7, 8] }]);
   expect([fixture.router.inFlight, fixture.router.inFlightBytes]).toEqual([0, 0]);
   count(fixture, { parts: restOf(outcomes) });
   expect(fixture.scans.slice(2).map(scanOf)).toMatchObject([
-    { start: noBytes, end: bytes(slotBoundary(64)), keys: { start: bytes("c") } },
     { start: bytes(slotBoundary(64)), end: bytes(slotBoundary(128)), keys: { start: noBytes } },
   ]);
 });
 
-it("R11: continues inside a slot with bounds that an older replica reads correctly", () => {
+it("continues inside a slot with a part of its own", () => {
   const fixture = new Fixture();
   const outcomes = count(fixture);
-  respondToScan(fixture.scans[0], { rows: [], upTo: bytes(slotBoundary(3), "k") });
+  respondToScan(fixture.scans[0], { count: 0, upTo: bytes(slotBoundary(3), "k") });
   count(fixture, { parts: restOf(outcomes) });
   expect(fixture.scans.slice(1).map(scanOf)).toMatchObject([
     { start: bytes(slotBoundary(3)), end: bytes(slotBoundary(4)), keys: { start: bytes("k") } },
@@ -59,9 +50,10 @@ it("R11: continues inside a slot with bounds that an older replica reads correct
 it("counts a slice later if its position would make the cursor too long", () => {
   const fixture = new Fixture(two);
   const outcomes = count(fixture);
-  for (const call of fixture.scans) respondToScan(call, { rows: row("a"), rest: bytes("k".repeat(4_000)) });
+  for (const [i, call] of fixture.scans.entries())
+    respondToScan(call, { count: 1, upTo: bytes(slotBoundary(128 * i), "k".repeat(4_000)) });
   expect(outcomes).toMatchObject([{ count: 1 }]);
-  expect(restOf(outcomes).map(({ from }) => from.length)).toEqual([4_000, 0]);
+  expect(restOf(outcomes).map(({ from }) => from.length)).toEqual([4_000, 0, 0]);
 });
 
 it("R86: reads one shard at a time for a principal that is limited to its share", () => {
@@ -73,7 +65,7 @@ it("R86: reads one shard at a time for a principal that is limited to its share"
 it.each(["timeout", "close"])("fails once, without a count, after a %s", (cause) => {
   const fixture = new Fixture(two);
   const outcomes = count(fixture);
-  respondToScan(fixture.scans[0], { rows: row("a") });
+  respondToScan(fixture.scans[0], { count: 1 });
   if (cause === "close") fixture.router.close();
   else fixture.clock.advance(1_100);
   expect(outcomes).toMatchObject([{ kind: "failed" }]);

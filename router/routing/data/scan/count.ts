@@ -24,7 +24,7 @@ const partsAtOnce = 16;
 /** The parts travel in a URL, so all but the first may take only this many bytes together. */
 const partsBytesMax = 2_048;
 const partOverheadBytes = 8;
-/** Limits the keys that an older replica returns. */
+/** Every scan request has this limit, although a count returns no rows. */
 const pageBytesMax = 256 * 1024;
 
 /**
@@ -60,7 +60,7 @@ export type CountOutcome = Counted | Failure;
 
 /**
  * One round of a count: each of the first parts gets one slice, which its replica counts like a page of a
- * scan. An older replica ignores `countOnly` and returns the page's keys, which gives the same count.
+ * scan.
  */
 export function* countRound(
   context: Context,
@@ -92,7 +92,7 @@ export function* countRound(
   };
   const pages = new Map<CountPart, Page>();
   const onPage = (part: CountPart, page: Page): void => {
-    permit.countPage(page.count ?? page.rows.length, 0);
+    permit.countPage(page.count ?? 0, 0);
     pages.set(part, page);
   };
   const mayShare = intent.parts === undefined && !permit.isLarge;
@@ -116,7 +116,7 @@ export function* countRound(
     // With long keys, only the first part advances. The slices of the others are counted again later.
     if (i > 0 && left.length > 0 && !fits(next)) continue;
     rest = next;
-    count += page.count ?? page.rows.length;
+    count += page.count ?? 0;
     stalenessMs = Math.max(stalenessMs, page.stalenessMs ?? 0);
     contributions.add(page);
   }
@@ -168,22 +168,21 @@ function divide(
   }
 }
 
-/** What a slice has left of its part. Only an older replica returns `rest`. */
+/** What a slice has left of its part. */
 function remainderOf(
   part: CountPart,
-  { rest, upTo }: Pick<ScanPage, "rest" | "upTo">,
+  { upTo }: Pick<ScanPage, "upTo">,
   { partition, slots }: KeyspaceDescriptor,
   range: KeyRange,
 ): CountPart[] {
-  const isHashed = partition === "hash";
+  if (upTo === undefined) return [];
   const left: CountPart[] = [];
-  if (rest !== undefined) left.push({ ...part, end: upTo ?? part.end, [isHashed ? "from" : "start"]: rest });
-  if (upTo !== undefined && isHashed && upTo.length > slotBytes) {
-    // An older replica would read a part that starts inside a slot from the slot's first key.
+  if (partition === "hash" && upTo.length > slotBytes) {
+    // A part starts at a slot boundary, so the rest of this slot becomes a part of its own.
     const end = endOfSlot(slotAt(upTo), slots);
     left.push({ start: upTo.subarray(0, slotBytes), end, from: upTo.subarray(slotBytes) });
     if (end.length > 0) left.push({ ...part, start: end });
-  } else if (upTo !== undefined) left.push({ ...part, start: upTo });
+  } else left.push({ ...part, start: upTo });
   return left.filter((one) => !isEmpty(one) && !isEmpty({ ...range, start: one.from }));
 }
 

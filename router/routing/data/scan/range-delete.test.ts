@@ -51,7 +51,6 @@ class Keys implements KeyspaceAccess {
     done({ kind: "applied", succeeded: true, results, replayed: false, ...served });
   }
 
-  readonly hasSlices = (): boolean => false;
   readonly deleteSlice = (): void => expect.unreachable();
 
   deleteAll(): RangeDeleteOutcome | undefined {
@@ -107,7 +106,7 @@ describe("a range delete", () => {
   });
 });
 
-describe("R90: a large range delete without slices", () => {
+describe("R90: a large range delete by name", () => {
   /**
    * Deletes one round of 1,024 keys, in 8 commands.
    * @param commandMs - how long each command takes
@@ -118,7 +117,6 @@ describe("R90: a large range delete without slices", () => {
     const result: { most: number; outcome?: RangeDeleteOutcome } = { most: 0 };
     let [sent, inFlight] = [0, 0];
     const access: KeyspaceAccess = {
-      hasSlices: keys.hasSlices,
       deleteSlice: keys.deleteSlice,
       scan: (...scan) => keys.scan(...scan),
       execute: ({ txn }, _, done) => {

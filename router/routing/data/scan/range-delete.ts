@@ -80,8 +80,6 @@ export interface KeyspaceAccess {
     timeoutMs: number,
     done: (outcome: TxnOutcome) => void,
   ): void;
-  /** Whether the cluster version allows `deleteSlice` (R11). */
-  hasSlices(): boolean;
   deleteSlice(write: SliceWrite, timeoutMs: number, done: (outcome: SliceOutcome) => void): void;
 }
 
@@ -91,8 +89,7 @@ type Remainder = Pick<Exclude<RangeDeleteOutcome, Failure>, "rest" | "from">;
 /**
  * Deletes a range until it is empty or time runs out (ADR 60). It scans a page of keys and deletes them by
  * name, which writes only to the shards that have some. If more remain, the shards find and delete them in
- * slices. Keys that are contiguous in one shard need no scan, and start with a slice. Below the cluster
- * version of slices, all rounds are of the first kind.
+ * slices. Keys that are contiguous in one shard need no scan, and start with a slice.
  */
 export class RangeDelete {
   readonly #access: KeyspaceAccess;
@@ -128,7 +125,7 @@ export class RangeDelete {
     let range = whole;
     if (this.#intent.isAbandoned !== undefined) yield* this.#awaitInput();
     while (this.#pace.leftMs >= (1 - workingShare) * timeoutMs) {
-      const routes = this.#access.hasSlices() ? this.#context.cache.keyspace(keyspace) : undefined;
+      const routes = this.#context.cache.keyspace(keyspace);
       if (routes !== undefined && (this.#hasAdvanced || from !== undefined || isContiguous(routes, range))) {
         yield* this.#awaitPermission();
         return this.#end(yield* this.#deleteInSlices(routes, range));
@@ -175,7 +172,7 @@ export class RangeDelete {
     this.#pace.extend(clock.nowMs() - sinceMs);
   }
 
-  /** @param routes - set if slices can follow */
+  /** @param routes - undefined if the cache lacks the keyspace, which the scan then looks up */
   #pageKeys(routes: KeyspaceRoutes | undefined): number {
     if (routes === undefined) return page.limit;
     return Math.min(

@@ -38,8 +38,6 @@ export interface OpenerOptions {
   readonly keyspaces: readonly KeyspaceRoutes[];
   readonly range: KeyRange;
   readonly ownership: CutOwnership;
-  /** Whether every node understands the labels of cuts (R11). */
-  readonly hasLabels: () => boolean;
   readonly isClosed: () => boolean;
   /** Called once, after the last caller has its outcome. The opener then takes no more callers. */
   readonly onIdle: () => void;
@@ -156,15 +154,13 @@ export class SnapshotOpener {
 
   #newSnapshot({ ttlMs }: Caller): { id: string; cut: CutTtl; expiresMs: number } {
     const { cache, clock, random } = this.#context;
-    const { keyspaces, range, ownership, hasLabels } = this.#options;
+    const { keyspaces, range, ownership } = this.#options;
     const openedMs = Math.floor(clock.wallMicros() / 1000);
     const nonce = newNonce(random, openedMs);
     const id = encodeSnapshotId({ nonce, ttlMs, keyspaces: keyspaces.map((k) => k.descriptor.id), range });
     const expiresMs = openedMs + ttlMs;
     const { clusterId: cluster } = cache;
-    const label = hasLabels()
-      ? { cluster, id: id.length > storedIdLengthMax ? "" : id, ...ownership }
-      : undefined;
+    const label = { cluster, id: id.length > storedIdLengthMax ? "" : id, ...ownership };
     return { id, cut: { name: cutNameOf(cluster, id), ttlMs, label }, expiresMs };
   }
 

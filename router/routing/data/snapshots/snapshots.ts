@@ -3,8 +3,6 @@ import {
   type CutOwnership,
   type CutStep,
   compareBytes,
-  gates,
-  hasFeature,
   hexOf,
   type KeyspaceDescriptor,
   noBytes,
@@ -52,7 +50,6 @@ export type ListOutcome =
 
 /** What the router provides. */
 export interface SnapshotsOptions {
-  readonly clusterVersion: () => number;
   readonly whyClosed: () => string | undefined;
   readonly keyspaces: KeyspaceLookup;
 }
@@ -90,7 +87,7 @@ export class Snapshots {
     const isTtlValid = Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= snapshotTtlMsMax;
     const invalid = isTtlValid ? scopeError(keyspaces.length, range) : "the TTL of a snapshot is at most 1h";
     if (invalid !== undefined) return done(this.#failure("bad_parameter", invalid));
-    const ownership = this.#hasLabels() ? { backupOf: intent.backupOf, owner: intent.owner } : {};
+    const ownership = { backupOf: intent.backupOf, owner: intent.owner };
     this.#run(intent, (admitted) => this.#open(admitted, { keyspaces, range, ttlMs }, ownership), done);
   }
 
@@ -120,8 +117,7 @@ export class Snapshots {
     request: TimedRequest & { readonly keyspace?: string | undefined },
     done: (outcome: ListOutcome) => void,
   ): void {
-    const list = (admitted: Admitted): Procedure<ListOutcome> => this.#list(admitted, request.keyspace);
-    this.#run(request, list, done, gates.cutLabels, "lists of snapshots");
+    this.#run(request, (admitted) => this.#list(admitted, request.keyspace), done);
   }
 
   /** A snapshot's range and keyspace names (undefined for each unknown one); undefined for an invalid id. */
@@ -143,7 +139,7 @@ export class Snapshots {
     const endsInside = range.end.length === 0 || (end.length > 0 && compareBytes(end, range.end) <= 0);
     if (compareBytes(start, range.start) < 0 || !endsInside)
       return this.#failure("bad_parameter", "the request reads keys outside the snapshot's prefix or range");
-    return this.#versionFailure();
+    return undefined;
   }
 
   /** Fails the callers that wait for a snapshot. */
@@ -226,15 +222,7 @@ export class Snapshots {
     if (opener === undefined) {
       const onIdle = (): void => void this.#openers.delete(scope);
       const isClosed = this.#isClosed;
-      const hasLabels = this.#hasLabels;
-      opener = new SnapshotOpener(this.#context, {
-        keyspaces,
-        range,
-        ownership,
-        hasLabels,
-        isClosed,
-        onIdle,
-      });
+      opener = new SnapshotOpener(this.#context, { keyspaces, range, ownership, isClosed, onIdle });
       this.#openers.set(scope, opener);
     }
     return opener;
@@ -270,8 +258,6 @@ export class Snapshots {
     return outcome.results;
   }
 
-  readonly #hasLabels = (): boolean => hasFeature(this.#options.clusterVersion(), "cutLabels");
-
   readonly #isClosed = (): boolean => this.#options.whyClosed() !== undefined;
 
   /** Admits a request, and runs its procedure. */
@@ -279,28 +265,16 @@ export class Snapshots {
     { timeoutMs, requester }: TimedRequest,
     procedureOf: (admitted: Admitted) => Procedure<Outcome | Failure>,
     done: (outcome: Outcome | Failure) => void,
-    since?: number,
-    what?: string,
   ): void {
     const { clock, inFlight, stats } = this.#context;
     const whyClosed = this.#options.whyClosed();
     if (whyClosed !== undefined) return done(this.#failure("unavailable", whyClosed));
-    const failure = this.#versionFailure(since, what);
-    if (failure !== undefined) return done(failure);
     const permit = inFlight.admit(0, requester);
     if (permit === undefined) return done(tooBusy(stats, "router_in_flight", inFlightFullText));
     run(procedureOf({ deadlineMs: clock.nowMs() + timeoutMs, requester: permit }), (outcome) => {
       permit.release();
       done(outcome);
     });
-  }
-
-  /** An older node would not know the steps, and would read its live rows in place of a cut (R11). */
-  #versionFailure(since: number = gates.snapshots, what = "snapshots"): Failure | undefined {
-    const version = this.#options.clusterVersion();
-    if (version >= since) return undefined;
-    const detail = `${what} need cluster version ${since}, and the cluster is at ${version}: a node runs an older version`;
-    return this.#failure("unavailable", detail);
   }
 
   #failure(code: Code, detail: string): Failure {

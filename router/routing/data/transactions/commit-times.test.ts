@@ -9,7 +9,6 @@ import {
   extents,
   type Resolution,
   requestHeaderBytes,
-  stepMinClusterVersion,
   systemKeyspace,
 } from "#proto";
 import { provenanceOf, type TxnRequest } from "../../core/txn-request.ts";
@@ -35,8 +34,8 @@ const parts = ["k", "x"].map((key) => ({ keyspace: ordered.id, key: bytes(key) }
 class Steps extends Fixture {
   #responded = 0;
 
-  constructor(clusterVersion = 6) {
-    super([], { clusterVersion: () => clusterVersion, self: 2 });
+  constructor() {
+    super([], { self: 2 });
     this.cache.applyTable(table(1, routes, { keyspaces: [ordered] }));
   }
 
@@ -92,14 +91,6 @@ describe("R75: a router", () => {
     expect(resolution).toMatchObject({ verdict: "else", commitMicros: 900 });
     resolver.finishParts({ txnId: "t", verdict: "else", commitMicros: 900, parts }, () => {});
     expect(steps.waiting).toMatchObject(parts.map(() => ({ kind: "finish", commitMicros: 900 })));
-  });
-
-  it("R11: sends no field of commit times at cluster version 5", () => {
-    const steps = new Steps(5).execute();
-    const prepares = steps.waiting;
-    const sent = [...prepares, ...steps.respond(vote, 700).respond(vote, 700).waiting];
-    expect(sent.map(({ kind }) => kind)).toEqual(["prepare", "prepare", "decide"]);
-    expect(sent.filter((step) => stepMinClusterVersion(step) > 5)).toEqual([]);
   });
 });
 

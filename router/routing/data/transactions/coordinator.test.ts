@@ -63,7 +63,7 @@ class Coordination extends Fixture {
   outcome: TxnOutcome | undefined;
 
   constructor(known: readonly Route[] = routes) {
-    super([], { clusterVersion: () => 6, self: 2 });
+    super([], { self: 2 });
     this.cache.applyTable(table(1, [...known, { shard: shard(7, 0, 256), leader: 2 }], { keyspaces }));
     this.router.transactions.sender.send = (_target, step, _timeoutMs, done) => {
       this.steps.push({ step, done });

@@ -57,10 +57,7 @@ export interface CoordinatorSpec extends Requested {
   readonly identity: WriteIdentity | undefined;
   readonly deadlineMs: number;
   readonly omitsResults: boolean | undefined;
-  /** The cluster version allows the steps' options. */
-  readonly hasOptions: boolean;
-  /** Undefined if the cluster version allows no commit times. */
-  readonly provenance: Provenance | undefined;
+  readonly provenance: Provenance;
   readonly isRebuild?: boolean | undefined;
   readonly mayDecide?: MayDecide | undefined;
   /** Default: `homeOf` the transaction. */
@@ -144,7 +141,7 @@ export class Coordinator {
       const failure = yield* this.#probeHome(plan);
       if (failure !== undefined) return failure;
     }
-    const { txn, identity, hasOptions, provenance, mayDecide, isRebuild, deadlineMs, requester } = this.#spec;
+    const { txn, identity, provenance, mayDecide, isRebuild, deadlineMs, requester } = this.#spec;
     const unavailable = yield* awaitShards(this.#context, plan.others, deadlineMs, requester);
     if (unavailable !== undefined) return { ...undecided(unavailable), ...this.#served(unavailable) };
     const txnId = this.#context.random.hex(12);
@@ -157,7 +154,6 @@ export class Coordinator {
       ticket,
       plan,
       identity,
-      hasOptions,
       provenance,
       isUnlimited: isUnlimitedTxn(txn.request) || undefined,
       abortId: this.#spec.abortId,
@@ -187,8 +183,8 @@ export class Coordinator {
     switch (response.kind) {
       case "decided": {
         if (response.txnId !== txnId || response.parts.length === 0) ended.abort();
-        const { txn, deadlineMs, identity, hasOptions, omitsResults, requester } = this.#spec;
-        const skipsReceipts = hasOptions && (identity === undefined || omitsResults === true);
+        const { txn, deadlineMs, identity, omitsResults, requester } = this.#spec;
+        const skipsReceipts = identity === undefined || omitsResults === true;
         const request = txn.request;
         const home = this.#home;
         const decision = {

@@ -18,13 +18,8 @@ function outcomeIn(fixture: Fixture): TxnOutcome | undefined {
   return outcome;
 }
 
-it("R11: below version 5 a range fails with cross_shard, and nothing is sent", () => {
-  const fixture = new Fixture(undefined, { clusterVersion: () => 4 });
-  expect(outcomeIn(fixture)).toMatchObject({ code: "cross_shard", outcome: "not_applied" });
-});
-
 it("a transaction over too many shards is rejected at once, with the limit", () => {
-  const fixture = new Fixture([], { clusterVersion: () => 5 });
+  const fixture = new Fixture([]);
   const routes = Array.from({ length: txnShardsMax + 1 }, (_, i) => ({
     shard: shard(i + 1, i, 0, {
       start: i === 0 ? noBytes : slotBoundary(i),

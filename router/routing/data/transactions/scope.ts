@@ -3,7 +3,6 @@ import {
   encodeMember,
   equalBytes,
   type Fingerprint,
-  hasFeature,
   timeOfId,
   txnReadBytesMax,
   type Vote,
@@ -36,7 +35,6 @@ const derivedKeyBinding = "claim-derived";
 export interface Coordination {
   readonly context: Context;
   readonly sender: StepSender;
-  readonly clusterVersion: () => number;
 }
 
 /** Runs a transaction by two-phase commit, at most once per idempotency key and first data key (R70). */
@@ -85,8 +83,8 @@ export function isSame(a: Target, b: Target): boolean {
 /**
  * A transaction whose home is not its first data key, which is the scope of its idempotency key (ADR 41). It
  * binds the idempotency key to the request at the data key, which rejects every different request. The home
- * then records the decision, which a retry replays: under the same idempotency key, where routers of cluster
- * version 5 look too, or under a derived one if a request with another data key has used that.
+ * then records the decision, which a retry replays: under the same idempotency key, or under a derived one
+ * if a request with another data key has used that.
  */
 class BoundTransaction {
   readonly #through: Coordination;
@@ -113,13 +111,7 @@ class BoundTransaction {
     const own = timeOfId(Buffer.from(this.#id)) === undefined ? yield* this.#lookUp(this.#id) : undefined;
     if (own?.kind !== "failed") return yield* this.#bindAndRun();
     if (!isIdempotencyConflict(own)) return this.#failed(own);
-    if (this.#mayDerive) return yield* this.#continueAfter(yield* this.#bind(derivedKeyBinding));
-    // Another router may already know of the version.
-    return (yield* this.#replayDerived()) ?? this.#failed(own);
-  }
-
-  get #mayDerive(): boolean {
-    return hasFeature(this.#through.clusterVersion(), "derivedKeys");
+    return yield* this.#continueAfter(yield* this.#bind(derivedKeyBinding));
   }
 
   /**
@@ -157,9 +149,7 @@ class BoundTransaction {
   }
 
   *#deriveAfterConflict(outcome: TxnOutcome): Procedure<TxnOutcome> {
-    return isIdempotencyConflict(outcome) && this.#mayDerive
-      ? yield* this.#runAs(this.#derivedKey())
-      : outcome;
+    return isIdempotencyConflict(outcome) ? yield* this.#runAs(this.#derivedKey()) : outcome;
   }
 
   /** @returns undefined if the home has no record under the derived key */

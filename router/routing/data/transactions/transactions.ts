@@ -1,14 +1,4 @@
-import {
-  type Code,
-  encodeTxn,
-  gates,
-  hasFeature,
-  inRange,
-  type Provenance,
-  systemKeyspace,
-  txnKeys,
-  untimedStepDetail,
-} from "#proto";
+import { type Code, encodeTxn, hasFeature, inRange, systemKeyspace, txnKeys } from "#proto";
 import { invariant } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
 import type { InFlightPermit } from "../../core/calls/in-flight.ts";
@@ -54,17 +44,15 @@ export class Transactions {
   readonly sender: StepSender;
   readonly reads: ValidatedReads;
   readonly #context: Context;
-  readonly #clusterVersion: () => number;
   readonly #keyspaces: KeyspaceLookup;
   readonly #through: Coordination;
 
-  constructor(context: Context, clusterVersion: () => number, keyspaces: KeyspaceLookup) {
+  constructor(context: Context, keyspaces: KeyspaceLookup) {
     this.sender = new StepSender(context);
     this.reads = new ValidatedReads(context);
     this.#context = context;
-    this.#clusterVersion = clusterVersion;
     this.#keyspaces = keyspaces;
-    this.#through = { context, sender: this.sender, clusterVersion };
+    this.#through = { context, sender: this.sender };
   }
 
   run(given: Admitted): void {
@@ -123,8 +111,7 @@ export class Transactions {
   }
 
   #needsKeyedHome(admitted: Admitted, { commitOf }: KeyOwner): boolean {
-    const hasSteps = this.#canSpan(admitted) && hasFeature(this.#clusterVersion(), "stepOptions");
-    return hasSteps && (commitOf !== undefined || !isClaim(admitted.intent.txn));
+    return this.#canSpan(admitted) && (commitOf !== undefined || !isClaim(admitted.intent.txn));
   }
 
   #runInLog(admitted: Admitted): void {
@@ -165,7 +152,7 @@ export class Transactions {
   #canSpan({ intent, maySpan }: Admitted): boolean {
     // A two-phase commit has one commit time.
     const isOneCommit = intent.txn.mode !== "independent" && intent.txn.commitSizes === undefined;
-    return maySpan && isOneCommit && hasFeature(this.#clusterVersion(), "commitSteps");
+    return maySpan && isOneCommit;
   }
 
   /** Handles a response to the single entry that is no result: the shards are not as the cache had them. */
@@ -227,41 +214,24 @@ export class Transactions {
     deadlineMs: number,
     request: Omit<KeyedRequest, "spec">,
   ): Procedure<TxnOutcome> {
-    const { intent } = admitted;
-    const txn = yield* this.#resolve(admitted, deadlineMs);
-    const spec = specOf(
-      admitted,
-      txn,
-      deadlineMs,
-      provenanceOf(intent.txn, intent.keyspace, intent.attribution),
-    );
+    const spec = specOf(admitted, yield* this.#resolve(admitted, deadlineMs), deadlineMs);
     return yield* new KeyedTransaction(this.#through, { ...request, spec }).run();
   }
 
   /** Ends a request. A replayed outcome first passes the check for purged values. */
   #deliver({ intent, done }: Admitted, deadlineMs: number, outcome: TxnOutcome): void {
-    if (outcome.kind === "applied" && outcome.replayed && hasFeature(this.#clusterVersion(), "lastingKeys"))
+    const isReplay = outcome.kind === "applied" && outcome.replayed;
+    if (isReplay && hasFeature(this.#context.clusterVersion(), "lastingKeys"))
       run(withoutPurged(this.#context, this.sender, intent, outcome, deadlineMs), done);
     else done(outcome);
   }
 
   *#runTwoPhase(admitted: Admitted, deadlineMs: number): Procedure<TxnOutcome> {
-    const { intent } = admitted;
-    if (!this.#canSpan(admitted)) {
-      const needed = `cluster version ${gates.commitSteps}: upgrade every node and router`;
-      return this.#rejected("cross_shard", `a transaction over ranges or several keyspaces needs ${needed}`);
-    }
+    if (!this.#canSpan(admitted))
+      return this.#rejected("cross_shard", "these operations must be in one shard, and can count no range");
     this.#context.stats.crossShardTxns++;
     const txn = yield* this.#resolve(admitted, deadlineMs);
-    if (!hasFeature(this.#clusterVersion(), "stepOptions")) {
-      const outcome = yield* coordinate(this.#through, specOf(admitted, txn, deadlineMs, undefined));
-      // A shard that keeps history shows that the version has risen, which this router has yet to learn.
-      // Only the text identifies that rejection, because the shard may be of release 406752c1.
-      const isOutdated = outcome.kind === "failed" && outcome.detail === untimedStepDetail;
-      if (!isOutdated || outcome.outcome !== "not_applied") return outcome;
-    }
-    const provenance = provenanceOf(intent.txn, intent.keyspace, intent.attribution);
-    return yield* coordinate(this.#through, specOf(admitted, txn, deadlineMs, provenance));
+    return yield* coordinate(this.#through, specOf(admitted, txn, deadlineMs));
   }
 
   /**
@@ -290,16 +260,11 @@ export class Transactions {
   }
 }
 
-function specOf(
-  { intent, permit }: Admitted,
-  txn: Resolved,
-  deadlineMs: number,
-  provenance: Provenance | undefined,
-): CoordinatorSpec {
+function specOf({ intent, permit }: Admitted, txn: Resolved, deadlineMs: number): CoordinatorSpec {
   const { omitsResults, isRebuild } = intent;
   const identity = identityOf(intent);
-  const hasOptions = provenance !== undefined;
-  return { txn, identity, deadlineMs, omitsResults, isRebuild, requester: permit, hasOptions, provenance };
+  const provenance = provenanceOf(intent.txn, intent.keyspace, intent.attribution);
+  return { txn, identity, deadlineMs, omitsResults, isRebuild, requester: permit, provenance };
 }
 
 /** Repeating a read is harmless, and a record of it would only shorten the retention of others (R69). */

@@ -30,9 +30,7 @@ export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority">, 
   readonly plan: Plan;
   readonly identity: WriteIdentity | undefined;
   readonly fingerprint: Fingerprint;
-  /** The cluster version allows the steps' options. */
-  readonly hasOptions: boolean;
-  readonly provenance: Provenance | undefined;
+  readonly provenance: Provenance;
   readonly isUnlimited: true | undefined;
   readonly abortId: string | undefined;
   readonly leftMs: () => number;
@@ -195,8 +193,7 @@ export class Try {
 
   #encoded({ txn, positions }: Part, planned: readonly CountedRange[]): TxnPart {
     const ranges = planned.map(
-      (range): CountedRange =>
-        this.#spec.hasOptions && range.keys !== undefined ? { ...range, countsSlots: true } : range,
+      (range): CountedRange => (range.keys === undefined ? range : { ...range, countsSlots: true }),
     );
     return {
       txn: { if: txn.if, then: txn.then, else: txn.else, mode: this.#spec.request.mode },

@@ -165,10 +165,9 @@ it("R39: a watch opens although every response arrives after its request was rep
   expect(client.received.length).toBe(1);
 });
 
-describe.each([false, true])("a filtered poll (the shard ignores the filter: %s)", (isLegacy) => {
+describe("a filtered poll", () => {
   it("R27: is replaced once when watches of other prefixes open, and they miss no change", () => {
     const b = new WatchFixture(seededRandom(1));
-    b.isLegacy = isLegacy;
     const outer = ["a", "z"].map((text) => new TestWatcher(b, prefix(text)));
     b.clock.advance(3_100);
     expect(pollsOf(b).at(-1)?.filter).toBeDefined();

@@ -14,7 +14,7 @@ export function pollEarlierLog(
   done: (result: PollResult) => void,
 ): Poll {
   const { context, routes } = scope;
-  const { log, range, until = 0 } = params;
+  const { log, range } = params;
   /** The shards that lack the log, and their epoch versions then. Only a merge can give it to them. */
   const without = new Map<GroupId, number>();
   let poll = send(nextShard() ?? log);
@@ -28,9 +28,6 @@ export function pollEarlierLog(
   function send(shard: GroupId): Poll {
     return new ChangesPoll(scope, shard, "nearest", params, (result) => {
       if (result.kind === "no_log") without.set(shard, result.version);
-      // A build of cluster version 4 responds from its own log, and may refer back to where the search began.
-      else if (result.kind === "before" && result.at >= until)
-        return done({ kind: "compacted", since: result.at });
       else if (result.kind !== "moved") return done(result);
       const next = nextShard();
       if (next === undefined && routes.isWhole) done({ kind: "compacted", since: 0 });

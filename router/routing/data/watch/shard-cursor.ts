@@ -193,7 +193,7 @@ export class ShardCursor implements CursorPosition, Subscriber {
   /** Where a cursor of `shard` starts that replaces this one. */
   restIn(shard: GroupId): CursorStart {
     invariant(this.state !== "starting" && this.state !== "locating", "an open watch has its revisions");
-    // A build of cluster version 4 needs the id of a merged shard to continue.
+    // The id of a merged shard tells its successor whose revision this is.
     const { context, feeds } = this.#owner;
     const of = this.#of ?? (feeds.isOrdered || context.cache.shard(this.shard) ? undefined : this.shard);
     return { revision: this.upTo, of, mayReadMerged: this.mayReadMerged || shard !== this.shard };

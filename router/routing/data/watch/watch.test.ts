@@ -54,28 +54,6 @@ describe("a watch", () => {
     expect(second.changes.map(name)).toEqual(b.changes.slice(1).map(name));
   });
 
-  it.each(Array.from({ length: 20 }, (_, seed) => seed))(
-    "keeps up across a merge of shards that adopt no log (seed %i)",
-    (seed) => {
-      const random = seededRandom(seed);
-      const b = new WatchFixture(random, ["m"]);
-      b.isLegacy = true;
-      const client = new TestWatcher(b, everything);
-      b.clock.advance(500);
-      b.freeze(2);
-      b.clock.advance(100);
-      b.merge(2, 1);
-      for (let ms = 0; ms < 300; ms++) {
-        if (random.chance(0.3)) b.put(random.chance(0.1) ? "c" : "p");
-        b.clock.advance(1);
-        b.tell();
-      }
-      b.clock.advance(5_000);
-      expect(client.ended).toBeUndefined();
-      expect(revisionsOf(client.changes)).toEqual(revisionsOf(b.changes));
-    },
-  );
-
   it("opens on more shards than fit in a token while they are written", () => {
     const b = new WatchFixture(seededRandom(1), many);
     const client = new TestWatcher(b, everything);
@@ -227,18 +205,6 @@ describe("a token of another history (R27, R43)", () => {
 
   it("of a release before 0.9.0 is compacted", () => {
     expect(resume(new WatchFixture(seededRandom(1)), "AQcHBwcHBwcHAEAeGCQKBgACAQACrAI")).toBe("compacted");
-  });
-
-  it("is compacted if shards that adopt no log have merged the parent of its keys", () => {
-    const b = new WatchFixture(seededRandom(1), ["c"]);
-    b.isLegacy = true;
-    const ranges = [{ start: Buffer.from("x"), end: Buffer.from("y") }];
-    const client = new TestWatcher(b, ranges);
-    b.clock.advance(100);
-    client.close();
-    b.split("m", true);
-    b.mergeAt("c", true, true);
-    expect(resume(b, client.received.at(-1)?.token ?? "", ranges)).toBe("compacted");
   });
 
   it("without an origin resumes with all of its 64 shards named", () => {

@@ -1,4 +1,4 @@
-import { type Code, equalBytes, gates, hasFeature, type KeyspaceDescriptor, progressEveryMs } from "#proto";
+import { type Code, equalBytes, type KeyspaceDescriptor, progressEveryMs } from "#proto";
 import type { Context } from "../../core/calls/call.ts";
 import { originOf } from "../../core/routes/origin.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
@@ -63,14 +63,12 @@ const truncatedKey: Rejection = {
 /** All watches of this process. */
 export class Watches {
   readonly #context: Context;
-  readonly #clusterVersion: () => number;
   readonly #bumps = new ClockBumps();
   readonly #keyspaces = new Map<KeyspaceRoutes, WatchedKeyspace>();
   readonly #ordered = new Set<BaseWatch>();
 
-  constructor(context: Context, clusterVersion: () => number) {
+  constructor(context: Context) {
     this.#context = context;
-    this.#clusterVersion = clusterVersion;
     context.cache.onChange(() => {
       for (const keyspace of [...this.#keyspaces.values()]) keyspace.followRoutes();
     });
@@ -130,11 +128,6 @@ export class Watches {
     keyspace: KeyspaceDescriptor,
     selection: Selection,
   ): OrderedPosition | Rejection | undefined {
-    const version = this.#clusterVersion();
-    if (!hasFeature(version, "commitTimes")) {
-      const detail = `watches in commit order need cluster version ${gates.commitTimes}, and the cluster is at ${version}: a node runs an older version`;
-      return { code: "unavailable", detail };
-    }
     if (from !== undefined) return this.#check(decodeOrderedToken(from), keyspace, selection);
     if (after === undefined) return undefined;
     if (after < (keyspace.recoveredMicros ?? 0))

@@ -1,7 +1,6 @@
 import {
   type Branch,
   encodeMember,
-  hasFeature,
   type LeaseId,
   latin1Of,
   leaseKeysMax,
@@ -16,7 +15,6 @@ import type { TxnIntent } from "../../core/txn.ts";
 import type { TxnRequest } from "../../core/txn-request.ts";
 import { derivedIdempotencyKey, idempotencyKeyIn } from "../../core/write-identity.ts";
 import type { Calls } from "./calls.ts";
-import { readMembers } from "./members.ts";
 import type { Pruner } from "./pruner.ts";
 
 type Ops = TxnRequest["then"];
@@ -42,11 +40,9 @@ export function noSuchLeaseText(lease: LeaseId): string {
 /** Runs transactions that attach keys to leases. */
 export class Attacher {
   readonly #pruner: Pruner;
-  readonly #clusterVersion: () => number;
 
-  constructor(pruner: Pruner, clusterVersion: () => number) {
+  constructor(pruner: Pruner) {
     this.#pruner = pruner;
-    this.#clusterVersion = clusterVersion;
   }
 
   /**
@@ -57,14 +53,10 @@ export class Attacher {
   *execute(calls: Calls, intent: TxnIntent): Procedure<TxnOutcome> {
     const first = yield* this.#try(calls, intent, "first");
     const isFull = first.kind === "failed" && first.code === "conflict";
-    if (!isFull || !this.#maySecondTry) return first;
+    if (!isFull) return first;
     const id = idempotencyKeyIn(intent);
     const identity = { client: undefined, id: id && derivedIdempotencyKey(id, secondTry) };
     return yield* this.#try(calls, { ...intent, ...identity }, "second");
-  }
-
-  get #maySecondTry(): boolean {
-    return hasFeature(this.#clusterVersion(), "derivedKeys");
   }
 
   /**
@@ -83,10 +75,8 @@ export class Attacher {
       const detail = `a transaction may have ${txnOpsMax} conditions and operations; each lease of a branch counts as ${opsPerLease}`;
       throw rejection("bad_request", detail);
     }
-    const additions = [...attached.then, ...attached.else];
-    if (round === "second") yield* all(additions.map(([lease]) => this.#prune(calls, lease)));
-    else if (!this.#maySecondTry)
-      yield* all(additions.map(([lease, added]) => this.#makeSpace(calls, lease, added)));
+    if (round === "second")
+      yield* all([...attached.then, ...attached.else].map(([lease]) => this.#prune(calls, lease)));
     const expanded = { ...intent, txn: whole, timeoutMs: calls.timeoutMs() };
     const outcome = yield* wait<TxnOutcome>((done) => calls.backend.execute(expanded, done));
     if (outcome.kind === "failed") return outcome;
@@ -99,15 +89,6 @@ export class Attacher {
     const { failure } = hasEnded ? rejection("no_such_lease", noSuchLeaseText(lease)) : tooManyKeys(lease);
     const { shard, servedBy, attempts, replayed } = outcome;
     return { ...failure, shard, servedBy, attempts, replayed };
-  }
-
-  /** For a cluster without second tries: prunes once half of the space left by the last pruning is used. */
-  *#makeSpace(calls: Calls, lease: LeaseId, added: readonly Uint8Array[]): Procedure {
-    const list = yield* readMembers(calls, lease);
-    if (list === undefined) return;
-    const count = new Set([...list.members, ...added].map(latin1Of)).size;
-    if (count !== list.members.length && count > (list.prunedTo + leaseKeysMax) / 2)
-      yield* this.#prune(calls, lease);
   }
 
   /** A failure or a delay is ignored, because the lease may have space nevertheless. */

@@ -1,7 +1,6 @@
 import { createHash } from "node:crypto";
 import {
   encodeLeaseMembers,
-  hasFeature,
   type LeaseId,
   leaseIdOfHex,
   leaseRowKey,
@@ -50,12 +49,10 @@ interface Candidate {
 export class Granter {
   readonly #limit: LeaseLimit;
   readonly #random: Random;
-  readonly #clusterVersion: () => number;
 
-  constructor(limit: LeaseLimit, random: Random, clusterVersion: () => number) {
+  constructor(limit: LeaseLimit, random: Random) {
     this.#limit = limit;
     this.#random = random;
-    this.#clusterVersion = clusterVersion;
   }
 
   /** @throws ProcedureFailure */
@@ -65,26 +62,19 @@ export class Granter {
       const lease = leaseIdOfHex(this.#random.hex(16));
       return yield* this.#create(calls, intent, { lease, leadingOps: [] });
     }
-    const withDrawnId = (): Procedure<Lease> => this.#createWithDrawnId(calls, intent, id);
-    if (timeOfId(Buffer.from(id)) === undefined) return yield* withDrawnId();
-    const withDerivedId = (): Procedure<Lease> => this.#create(calls, intent, deriveId(id));
-    const mayDerive = hasFeature(this.#clusterVersion(), "derivedLeaseIds");
-    const outcome = yield* attempt(mayDerive ? withDerivedId() : withDrawnId());
-    if (!isIdempotencyConflict(outcome)) return orFail<Lease>(outcome);
-    // The first attempt may have taken the other form, at a router that knew another cluster version. Both
-    // forms are recorded at one key, so only one of them is ever applied.
-    return yield* mayDerive ? withDrawnId() : withDerivedId();
-  }
-
-  *#createWithDrawnId(calls: Calls, intent: GrantIntent, id: string): Procedure<Lease> {
+    if (timeOfId(Buffer.from(id)) !== undefined) {
+      const outcome = yield* attempt(this.#create(calls, intent, deriveId(id)));
+      // A release below cluster version 7 has recorded its grants with a drawn id. Both forms are recorded at
+      // one key, so only one of them is ever applied.
+      if (!isIdempotencyConflict(outcome)) return orFail<Lease>(outcome);
+    }
     return yield* this.#create(calls, intent, yield* drawId(calls, id));
   }
 
   /** Creates the lease within its owner's limit (R86). */
   *#create(calls: Calls, intent: GrantIntent, candidate: Candidate): Procedure<Lease> {
     const { lease } = candidate;
-    // An older router would not recognise its retry of a grant that names an owner.
-    const owner = hasFeature(this.#clusterVersion(), "leaseOwners") ? intent.owner : undefined;
+    const { owner } = intent;
     const excess = owner && (yield* this.#limit.take(owner, lease, calls.leftMs));
     // The lease that has reached the limit may be this one, from an attempt whose response was lost.
     if (excess !== undefined && (intent.id === undefined || (yield* findLease(calls, lease)) === undefined))

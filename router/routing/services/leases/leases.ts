@@ -1,12 +1,4 @@
-import {
-  decodeLeaseMembers,
-  gates,
-  hasFeature,
-  keyAfter,
-  type LeaseId,
-  type LeaseMember,
-  leaseRowKey,
-} from "#proto";
+import { decodeLeaseMembers, keyAfter, type LeaseId, type LeaseMember, leaseRowKey } from "#proto";
 import type { Random } from "#runtime";
 import { standbyFailure } from "../../core/admission/standby-gate.ts";
 import type { Requested } from "../../core/calls/in-flight.ts";
@@ -68,7 +60,6 @@ export interface LeaseStats {
 
 export interface LeasesOptions extends LeaseBackend {
   readonly random: Random;
-  readonly clusterVersion: () => number;
   readonly cache: Pick<RouteCache, "isStandby" | "mayBeStale">;
 }
 
@@ -94,8 +85,8 @@ export class Leases {
     this.reaper = new Reaper(options, reads);
     this.pruner = new Pruner(options, reads);
     this.limit = new LeaseLimit(options);
-    this.#granter = new Granter(this.limit, options.random, options.clusterVersion);
-    this.#attacher = new Attacher(this.pruner, options.clusterVersion);
+    this.#granter = new Granter(this.limit, options.random);
+    this.#attacher = new Attacher(this.pruner);
   }
 
   /** Ended leases whose keys this node still has to delete. */
@@ -153,10 +144,7 @@ export class Leases {
     procedure: (calls: Calls) => Procedure<Outcome | Failure>,
     done: (outcome: Outcome | Failure) => void,
   ): void {
-    if (hasFeature(this.#options.clusterVersion(), "leases"))
-      return run(procedure(new Calls(this.#options, timeoutMs, requester)), done);
-    const detail = `leases need cluster version ${gates.leases}: upgrade every node and router`;
-    done(rejection("unavailable", detail).failure);
+    run(procedure(new Calls(this.#options, timeoutMs, requester)), done);
   }
 
   *#renew(calls: Calls, lease: LeaseId): Procedure<RenewOutcome> {

@@ -87,8 +87,7 @@ export class Pruner {
       const members = list.members.filter((member) => only?.has(latin1Of(member)) ?? true);
       const checked = yield* all(members.map((member) => this.#check(lease, decodeMember(member))));
       const removed = checked.filter(({ state }) => state !== "attached");
-      // A complete check is recorded even if it removes nothing, which schedules the next one.
-      if (removed.length === 0 && (only !== undefined || list.prunedTo === members.length)) return;
+      if (removed.length === 0) return;
       const conditions = removed.map(({ state, keyspace, key: memberKey }) =>
         state === "stale"
           ? ({ kind: "detached", keyspace, key: memberKey, lease } as const)

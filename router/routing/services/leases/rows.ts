@@ -28,7 +28,7 @@ export interface Lease {
   readonly expiresMs?: number | undefined;
   /** The attributes of a Consul session, which are opaque here. Absent for other leases. */
   readonly session?: string | undefined;
-  /** The principal that was granted it. Absent if that was before `gates.leaseOwners`. */
+  /** The principal that was granted it. Absent in rows from below cluster version 6. */
   readonly owner?: string | undefined;
 }
 

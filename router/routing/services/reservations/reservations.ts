@@ -2,8 +2,6 @@ import {
   addressOf,
   decodeReservationResult,
   encodeReservationRequest,
-  gates,
-  hasFeature,
   type NodeId,
   type ReservationRequest,
   type ReservationResult,
@@ -56,12 +54,10 @@ export class Reservations {
   readonly stats = { granted: 0, waiting: 0, unavailable: 0 };
   readonly #places = new Places(openKeysMax, "keys are being reserved");
   readonly #context: Context;
-  readonly #clusterVersion: () => number;
 
-  constructor(context: Context, clusterVersion: () => number) {
+  constructor(context: Context) {
     this.exclusions = new Exclusions(context.clock);
     this.#context = context;
-    this.#clusterVersion = clusterVersion;
   }
 
   /**
@@ -104,9 +100,6 @@ export class Reservations {
 
   #send(request: ReservationRequest, timeoutMs: number, done: (outcome: ReserveOutcome) => void): void {
     const { clock, peers, rpc } = this.#context;
-    const version = this.#clusterVersion();
-    if (!hasFeature(version, "reservations"))
-      return done(unavailable(`reservations need cluster version ${gates.reservations}, not ${version}`));
     const node = this.#queueNode();
     if (node === undefined) return done(unavailable("no node responds"));
     const sentAtMs = clock.nowMs();

@@ -1,12 +1,4 @@
-import {
-  type ApiType,
-  type Code,
-  gates,
-  hasFeature,
-  primaryQuietMs,
-  standbyPositionKey,
-  systemKeyspace,
-} from "#proto";
+import { type ApiType, type Code, primaryQuietMs, standbyPositionKey, systemKeyspace } from "#proto";
 import type { Cancel, Random } from "#runtime";
 import type { AdminOutcome } from "../../core/calls/admin-call.ts";
 import type { Failure } from "../../core/outcome.ts";
@@ -46,7 +38,6 @@ export interface StandbyChanges {
 
 export interface StandbyOptions extends LeaseBackend {
   readonly random: Random;
-  readonly clusterVersion: () => number;
   readonly cache: Pick<RouteCache, "isStandby" | "isClusterClosed" | "keyspace" | "onChange" | "refresh">;
 }
 
@@ -180,8 +171,7 @@ export class Standby {
   }
 
   *#contact(calls: Calls, report: ApiType<"ReplayerReport">): Procedure<Advanced> {
-    const { cache, clock, clusterVersion } = this.#options;
-    if (!hasFeature(clusterVersion(), "archives")) throw rejection("blocked", contactVersionText);
+    const { cache, clock } = this.#options;
     if (!cache.isStandby) throw rejection("conflict", notStandbyText);
     const time = clock.wallMicros();
     const { revision, position } = yield* this.#readPosition(calls);
@@ -191,8 +181,8 @@ export class Standby {
   }
 
   /**
-   * The row may be in another shard than the position, and a promotion must not depend on that one. A
-   * replayer of an earlier release sends no reports, so those of its predecessor must not count.
+   * The row may be in another shard than the position, and a promotion must not depend on that one. The
+   * reports of a replayer's predecessor must not count.
    */
   *#readContact(calls: Calls, position: Position | undefined): Procedure<StoredContact | undefined> {
     if (position?.follower === undefined) return undefined;
@@ -284,7 +274,6 @@ export class Standby {
 }
 
 const notStandbyText = "this cluster is not a standby";
-const contactVersionText = `a replayer's contact needs cluster version ${gates.archives}: upgrade every node and router first`;
 const writingText = `the primary has written within the last ${primaryQuietMs / 1_000} s: stop its writes and wait, or accept two writable clusters with force`;
 const movedText = "the standby's position has changed";
 const loadingText =
@@ -317,12 +306,6 @@ function* admin(calls: Calls, operation: string, parameters: Record<string, unkn
     calls.backend.admin({ operation, parameters }, timeoutMs, done),
   );
   if (result.kind === "ok") return result.body;
-  // A placement leader of an earlier release has no such operation.
-  if (result.code === "no_such_route")
-    throw rejection(
-      "blocked",
-      `a standby needs cluster version ${gates.standby}: upgrade every node and router first`,
-    );
   throw failed(result.code, result.detail, result.outcome ?? "not_applied");
 }
 

@@ -530,8 +530,3 @@ it("a start from another history, or a token of a plain watch, is rejected", () 
   vi.spyOn(b.cache, "clusterId", "get").mockReturnValue("another");
   expect(follow(b, first?.token).ended).toBe("compacted");
 });
-
-it("R11: below cluster version 6 nothing is sent to a shard", () => {
-  const b = new WatchFixture(seededRandom(1), [], { clusterVersion: () => 5 });
-  expect([follow(b).ended, b.router.stats.attempts]).toEqual(["unavailable", 0]);
-});
