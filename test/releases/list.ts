@@ -19,5 +19,5 @@ export const releases: readonly string[] = readdirSync(here, { withFileTypes: tr
 /** The newest release. Its names and types are kept, and its clusters upgrade node by node. */
 export const previousRelease = "cac09ed0";
 
-/** Release 0.8.0, from which the checks of `test/deploy/` upgrade. */
+/** Release 0.8.0, from which the checks of `test/deploy/` upgrade by stopping all nodes. */
 export const deployedRelease = "814d362c";

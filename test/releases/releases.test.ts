@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
 import type { HttpClient } from "../support/client/http.ts";
@@ -7,7 +7,7 @@ import { runCommand } from "../support/launcher/command.ts";
 import { kvorumMain, root } from "../support/launcher/root.ts";
 import { fileScope, testScope } from "../support/launcher/test-scope.ts";
 import { type Contents, readKeys, readKeyspaces, readShards, type StoredKey, send } from "./contents.ts";
-import { releases } from "./list.ts";
+import { previousRelease, releases } from "./list.ts";
 import { clockAt, startSingleNode } from "./single-node.ts";
 import { missingFrom } from "./surface.ts";
 
@@ -17,6 +17,11 @@ const read = (...path: string[]): string => readFileSync(join(here, ...path), "u
 it("has the recordings", () => {
   const recorded = "2427d1a c9b19ee 8f93904 406752c1 98d3d571 814d362c e2a3143e cac09ed0".split(" ");
   expect(releases).toEqual(expect.arrayContaining(recorded));
+  expect(releases.at(-1)).toBe(previousRelease);
+});
+
+it.for(["surface.txt", "types.json.gz", "client.mjs.gz"])("only the previous release keeps %s", (file) => {
+  expect(releases.filter((release) => existsSync(join(here, release, file)))).toEqual([previousRelease]);
 });
 
 it("the comparison of surfaces passes additions and reports removals", () => {
@@ -28,10 +33,10 @@ it("the comparison of surfaces passes additions and reports removals", () => {
   ]);
 });
 
-const [oldest, newest] = [releases[0], releases.at(-1)];
+const [oldest] = releases;
 
 for (const release of releases) {
-  const options = release === oldest || release === newest ? {} : { tags: ["slow"] };
+  const options = release === oldest || release === previousRelease ? {} : { tags: ["slow"] };
   describe(`release ${release}`, options, () => testRelease(release));
 }
 
@@ -39,7 +44,6 @@ function testRelease(release: string): void {
   const shared = fileScope();
   const scope = testScope();
   const contents: Contents = JSON.parse(read(release, "contents.json"));
-  const surface = read(release, "surface.txt");
   const paths = contents.keys.map(({ path }) => path);
   const presentKeys = contents.keys.filter(({ status }) => status === 200).length;
   let { keys } = contents;
@@ -103,7 +107,8 @@ function testRelease(release: string): void {
     }
   });
 
-  it.runIf(surface.includes("route /v1/backup:"))("its backup restores into a new cluster", async () => {
+  // The oldest release has no backups.
+  it.runIf(release !== oldest)("its backup restores into a new cluster", async () => {
     const fresh = (await startSingleNode(scope, { folder: scope.folder(), environment })).client;
     const args = [kvorumMain, "restore", "backup", "--url", fresh.url];
     expect(await runCommand(process.execPath, args, { folder, environment })).toMatchObject({ code: 0 });
@@ -115,14 +120,13 @@ function testRelease(release: string): void {
     expect(await countKeys(fresh)).toBe(saved.filter(({ status }) => status === 200).length);
   });
 
-  if (release !== newest) return;
+  if (release !== previousRelease) return;
 
-  it("the routes, fields, codes, flags, settings, metrics and exports of all releases exist", async () => {
+  it("the routes, fields, codes, flags, settings, metrics and exports of the release exist", async () => {
     const args = [join(root, "dist/test/releases/print-surface.js"), String(client.port)];
     const { code, out, err } = await runCommand(process.execPath, args, { folder });
     expect(code, err).toBe(0);
-    for (const one of releases)
-      expect.soft(missingFrom(out + read("removed.txt"), read(one, "surface.txt")), one).toEqual([]);
+    expect(missingFrom(out + read("removed.txt"), read(release, "surface.txt"))).toEqual([]);
   });
 }
 

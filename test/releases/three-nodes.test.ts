@@ -160,7 +160,7 @@ describe("three nodes that were killed under load", () => {
     [firstRelease, "n1"],
     [firstWithPrepares, "n2"],
     [lastBehindBarrier, laggingNode],
-  ] as const)("R132: those of %s await %s, which starts late", slow, async ([release, late]) => {
+  ] as const)("R132, R141: those of %s await %s, which starts late", slow, async ([release, late]) => {
     const reopened = await Reopened.of(scope, release);
     await untilAwaiting(reopened.startWithout(late), late);
     reopened.cluster.member(late).start();
@@ -182,16 +182,20 @@ describe("three nodes that were killed under load", () => {
   it.for([
     [firstRelease, laggingNode],
     [lastBehindBarrier, "n1"],
-  ] as const)("R132: those of %s serve once the missing %s is removed", slow, async ([release, missing]) => {
-    const reopened = await Reopened.of(scope, release);
-    const started = reopened.startWithout(missing);
-    await untilAwaiting(started, missing);
-    // Only a node that is down can be removed, which takes five minutes by default.
-    await reopened.command("config", "set", "down_after_ms=2000");
-    await reopened.command("nodes", "rm", missing, "--force");
-    await Promise.all(started.map((member) => member.untilReady()));
-    await reopened.check();
-  });
+  ] as const)(
+    "R132, R141: those of %s serve once the missing %s is removed",
+    slow,
+    async ([release, missing]) => {
+      const reopened = await Reopened.of(scope, release);
+      const started = reopened.startWithout(missing);
+      await untilAwaiting(started, missing);
+      // Only a node that is down can be removed, which takes five minutes by default.
+      await reopened.command("config", "set", "down_after_ms=2000");
+      await reopened.command("nodes", "rm", missing, "--force");
+      await Promise.all(started.map((member) => member.untilReady()));
+      await reopened.check();
+    },
+  );
 });
 
 it("the comparison reports a lost write, half a transaction, a returned key and a stray one", () => {

@@ -7,7 +7,7 @@ import {
   incompatibilities,
   recordedDeclarations,
 } from "./declarations.ts";
-import { releases } from "./list.ts";
+import { previousRelease } from "./list.ts";
 
 /** `kv.admin` may gain members, which would count against every type that mentions `Kvorum`. */
 function withPlainAdmin(build: Declarations): Declarations {
@@ -27,8 +27,8 @@ function withoutAddedValues(build: Declarations): Declarations {
   return Object.fromEntries(Object.entries(build).map(([path, text]) => [path, text.replace(added, "")]));
 }
 
-it("programs and test doubles that compiled against the last release still compile", () => {
-  const recorded = withPlainAdmin(recordedDeclarations(releases.at(-1)!));
+it("programs and test doubles that compiled against the previous release still compile", () => {
+  const recorded = withPlainAdmin(recordedDeclarations(previousRelease));
   const build = withoutAddedValues(withPlainViews(withPlainAdmin(declarationsOf(root))));
   expect(incompatibilities(recorded, build)).toEqual({});
 });
