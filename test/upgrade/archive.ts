@@ -6,9 +6,6 @@ import type { ManagedProcess } from "../support/launcher/processes.ts";
 import type { Scope } from "../support/launcher/scope.ts";
 import { bankSum, snapshotSum } from "../support/workload/bank.ts";
 
-/** The cluster version that introduced archives. */
-export const archivesSince = 6;
-
 /** An archive that the older build's archiver begins, and that this build's continues after the upgrade. */
 export class UpgradedArchive {
   readonly #path: string;

@@ -13,12 +13,8 @@ export interface FeatureLoadOptions {
   /** The folder of the older build. */
   readonly checkout: string;
   readonly partition: Partition;
-  /** Before the upgrade. */
-  readonly clusterVersion: number;
 }
 
-/** The cluster version that has counts and ordered watches. */
-const roundsSince = 6;
 /** The rounds of each kind that must end between two steps of the upgrade. */
 const roundsPerStep = 4;
 
@@ -27,7 +23,7 @@ interface Loads {
   readonly whose: string;
   readonly bank: Bank;
   readonly orders: Orders;
-  readonly rounds: Rounds | undefined;
+  readonly rounds: Rounds;
 }
 
 /** Transactions, snapshots, watches, leases and ranges, through this build's client and the older one. */
@@ -39,7 +35,7 @@ export class FeatureLoads {
     this.#say = say;
   }
 
-  async start({ urls, checkout, partition, clusterVersion }: FeatureLoadOptions): Promise<void> {
+  async start({ urls, checkout, partition }: FeatureLoadOptions): Promise<void> {
     const older: { Kvorum: typeof Kvorum } = await import(
       pathToFileURL(join(checkout, "dist/client/mod.js")).href
     );
@@ -50,26 +46,24 @@ export class FeatureLoads {
       ["other", older.Kvorum, "the older client"],
     ] as const;
     if (partition === "range") for (const [keyspace] of clients) await split(kv, keyspace);
-    const hasRounds = clusterVersion >= roundsSince;
     // Tellers that never pause would leave the rounds too little of a small machine.
-    const bankShape = hasRounds ? { pauseMs: 300, snapshotEveryMs: 1_000 } : {};
+    const bankShape = { pauseMs: 300, snapshotEveryMs: 1_000 };
     for (const [keyspace, Client, whose] of clients) {
       const options = { keyspace, timeout: "30s" } as const;
       const bank = new Bank(new Client({ ...options, urls }), seededRandom(keyspace), bankShape);
       const orders = new Orders(urls, keyspace);
       const connect = (own: readonly string[]): Kvorum =>
         new Client({ ...options, urls: own, leaderRouting: false });
-      const rounds = hasRounds ? new Rounds(urls, connect) : undefined;
+      const rounds = new Rounds(urls, connect);
       this.#loads.push({ whose, bank, orders, rounds });
-      await Promise.all([bank.start(), orders.start(), rounds?.start()]);
+      await Promise.all([bank.start(), orders.start(), rounds.start()]);
     }
   }
 
   /** Waits until every kind of round has run with the builds that the nodes have now. */
   async untilAdvanced(): Promise<void> {
-    const all = this.#loads.flatMap(({ rounds }) => rounds ?? []);
     await Promise.all(
-      all.map((rounds) => {
+      this.#loads.map(({ rounds }) => {
         const { counts } = rounds;
         const before = { ...counts };
         const hasAdvanced = (): boolean =>
@@ -84,11 +78,11 @@ export class FeatureLoads {
   /** Stops the loads and checks their results. @returns the violations */
   async finish(): Promise<readonly string[]> {
     const finishing = this.#loads.map(async ({ whose, bank, orders, rounds }) => {
-      const violations = await Promise.all([bank.finish(), orders.finish(), rounds?.finish() ?? []]);
+      const violations = await Promise.all([bank.finish(), orders.finish(), rounds.finish()]);
       const { committed, notApplied, unknown, snapshots } = bank.counts;
       this.#say(`${whose}: ${committed} transfers, ${notApplied + unknown} failed, ${snapshots} snapshots`);
       this.#say(`  ${orders.count} orders with a lease, each sent through every node`);
-      if (rounds !== undefined) this.#say(`  ${rounds.summary}`);
+      this.#say(`  ${rounds.summary}`);
       return violations.flat().map((line) => `${whose}: ${line}`);
     });
     return (await Promise.all(finishing)).flat();
