@@ -4,6 +4,7 @@
  */
 
 export { unwrapIdentity } from "./identity.ts";
+export { hasMeaning } from "./meanings.ts";
 export { decodeLegacyEntry, legacyEntryFormat } from "./shard-entry.ts";
 export { possiblyOnlyKeyspace } from "./archive-scope.ts";
 export { SlotCandidates } from "./backup-slots.ts";

@@ -32,7 +32,7 @@ import type { Sender } from "#transport";
 import { handleAdmin } from "./admin/admin.ts";
 import type { AdminContext } from "./admin/request/context.ts";
 import { archiveViews } from "./admin/views/archive-views.ts";
-import { hasScrubs, scrubSummary } from "./admin/views/scrub-views.ts";
+import { scrubSummary } from "./admin/views/scrub-views.ts";
 import { tiersView } from "./admin/views/tier-views.ts";
 import { keyspaceView } from "./admin/views/views.ts";
 import { Agent } from "./agent/agent.ts";
@@ -217,8 +217,7 @@ export class Placement {
   /** The results of scrubs. Undefined unless this node is the placement leader. */
   get scrubs(): ApiType<"ScrubSummary"> | undefined {
     const state = this.leads ? this.#machine?.state : undefined;
-    const records = state && { state, wallMicros: this.#parts.clock.wallMicros() };
-    return records && hasScrubs(records) ? scrubSummary(records) : undefined;
+    return state && scrubSummary({ state, wallMicros: this.#parts.clock.wallMicros() });
   }
 
   /** The placement leader, if known. */

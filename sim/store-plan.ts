@@ -2,6 +2,7 @@
  * Plans for the store workload: transactions across shards and keyspaces, snapshots and leases.
  * @module
  */
+import { previousClusterVersion } from "#proto";
 import { type Random, seededRandom } from "#runtime";
 import { type Fault, type FaultKind, planFaults } from "./faults/schedule.ts";
 import { type StoreFaultKind, storeFaultKinds } from "./faults/store-faults.ts";
@@ -96,7 +97,7 @@ function withStore(plan: Plan): Plan {
     early: false,
     // Commit times are easily in order unless the shards' clocks differ by more than a transaction lasts.
     wallOffsetMsMax: Math.max(plan.wallOffsetMsMax, pick(random.fork("skew"), [0, 30, 200])),
-    ...(isUpgraded ? { initialVersion: pick(random.fork("initial version"), [4, 5]) } : {}),
+    ...(isUpgraded ? { initialVersion: previousClusterVersion } : {}),
     faults: faults.map((fault) => nearBurst(fault, workload, random)).sort((a, b) => a.atMs - b.atMs),
   };
 }
@@ -149,7 +150,7 @@ function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): Store
   };
 }
 
-/** A cluster below version 6 cannot create a keyspace with history, so an upgraded one switches it on. */
+/** An upgraded cluster starts without history, so that switching it on overlaps with the upgrade. */
 function planPast(random: Random, isUpgraded: boolean): PastPlan {
   const both = ["hash", "range"] as const;
   const keyspaces = pick<PastPlan["keyspaces"]>(random, [

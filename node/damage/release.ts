@@ -67,7 +67,7 @@ export function damagedText(why = "it is being replaced"): string {
 
 function whyUnanswered(heard: boolean): string {
   return heard
-    ? "placement has no leader, or one of an older release: start the other nodes, or drain that leader; if most are damaged or lost, use kvorum recover; if no sound node has placement, use kvorum salvage"
+    ? "placement has no leader: start the other nodes; if most are damaged or lost, use kvorum recover; if no sound node has placement, use kvorum salvage"
     : "no other node of its cluster responds: start them; if there is none, restore a backup, or save the readable keys with kvorum salvage";
 }
 

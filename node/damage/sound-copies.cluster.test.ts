@@ -253,14 +253,3 @@ it("R117: a further mismatch does not release the store of a copy that a repair 
   expect(f.replaced).toEqual([]);
   expect(f.damageOf("n3")).toContain("the replicas of shard 1 differ");
 });
-
-it("R11, R117: at cluster version 8, a damaged node withdraws at once, and the other copies are read", () => {
-  const f = new Fixture({ supports: 8 });
-  f.corrupt("n2", 2);
-  const [n2, n3] = [f.cluster.node("n2"), f.cluster.node("n3")];
-  n3.noteDamage(reason);
-  expect(n3.isWithdrawn).toBe(true);
-  f.cluster.until("n2 has found its damage", () => n2.isWithdrawn);
-  f.cluster.clock.advance(5_000);
-  expect(f.cluster.fatal.size).toBe(0);
-});

@@ -6,7 +6,6 @@ import {
   type DiagnosisRequest,
   diagnosisMethod,
   encodeMonitorRequest,
-  gates,
   monitorMethod,
   nodeOf,
   type RouteNode,
@@ -23,7 +22,7 @@ const keepers = 2;
 const candidatesMax = 6;
 
 export function diagnosisQuestion<T>(request: DiagnosisRequest, decode: Question<T>["decode"]): Question<T> {
-  return { method: diagnosisMethod, since: gates.diagnosis, body: codecs.request.encode(request), decode };
+  return { method: diagnosisMethod, body: codecs.request.encode(request), decode };
 }
 
 /**
@@ -61,7 +60,7 @@ export class Charts {
     const afterMs = Math.max(query.afterMs, startMs);
     const isWanted = ({ name }: { readonly name: string }): boolean => name === (only ?? name);
     const body = encodeMonitorRequest({ kind: "activity", afterMs });
-    const question = { method: monitorMethod, since: gates.monitor, body, decode: codecs.activity.decode };
+    const question = { method: monitorMethod, body, decode: codecs.activity.decode };
     this.#peers.all((peers) =>
       this.#peers.gather(peers.filter(isWanted), question, ({ found, missing }) => {
         const own = [{ name: this.#listedName, samples: this.log.after(afterMs) }].filter(isWanted);

@@ -14,8 +14,8 @@ import { ResourceMeter } from "./resources.ts";
 class Fixture extends TestCluster {
   readonly running = new Map<string, { monitor: Monitor; slowLog: SlowLog; stop: () => void }>();
 
-  constructor(supports = 6) {
-    super(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition: "hash" }, { supports });
+  constructor() {
+    super(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition: "hash" });
     for (const name of this.nodes.keys()) this.watch(name);
   }
 
@@ -151,13 +151,4 @@ it("lists the slow requests of all nodes, newest first, and says which node is w
     false,
     false,
   ]);
-});
-
-it("R11: sends no copy and no request for slow requests below cluster version 6", () => {
-  const f = new Fixture(5);
-  f.clock.advance(11_000);
-  expect(f.slow("n1").missing.toSorted()).toEqual(["n2", "n3"]);
-  expect(f.activity("n1", "n3")!.samples).not.toEqual([]);
-  f.kill("n3");
-  expect(f.activity("n1", "n3")!.samples).toEqual([]);
 });

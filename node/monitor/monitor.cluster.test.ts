@@ -90,15 +90,6 @@ describe("the monitor", () => {
     expect(sources).toMatchObject([{ name: "edge" }]);
   });
 
-  it("R11: sends nothing to other nodes below cluster version 5", () => {
-    const cluster = new TestCluster(names, bootstrap, { supports: 4 });
-    const [monitor] = names.map((name) => monitorOf(cluster, name));
-    const { calls } = cluster.node("n1").rpc.stats;
-    let missing: readonly string[] = [];
-    monitor!.activity({ afterMs: 0 }, (activity) => ({ missing } = activity!));
-    expect([missing.toSorted(), cluster.node("n1").rpc.stats.calls]).toEqual([["n2", "n3"], calls]);
-  });
-
   it("takes percentiles from the sum of the histograms", () => {
     const idle = idleSample(5_000);
     const fast = { ...idle, cacheHits: 3, latencies: [0, 98] };

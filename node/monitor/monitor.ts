@@ -6,7 +6,6 @@ import {
   diagnosisMethod,
   encodeMonitorRequest,
   encodeNodeView,
-  gates,
   type MonitorRequest,
   monitorMethod,
   type NodeView,
@@ -54,7 +53,7 @@ export class Monitor implements ClusterMonitor {
     this.#peers = new MonitorPeers(options);
     const { router, services } = options.service;
     this.#topLog = new TopLog(router.traffic, services.accounts, options.clock);
-    const topQuestion = { ...questionOf({ kind: "top" }, topReportCodec.decode), since: gates.top };
+    const topQuestion = questionOf({ kind: "top" }, topReportCodec.decode);
     this.#top = new SharedTop(options.clock, (done) =>
       this.#peers.all((peers) =>
         this.#peers.gather(peers, topQuestion, ({ found, missing }) =>
@@ -149,7 +148,7 @@ export class Monitor implements ClusterMonitor {
 }
 
 function questionOf<T>(request: MonitorRequest, decode: Question<T>["decode"]): Question<T> {
-  return { method: monitorMethod, since: gates.monitor, body: encodeMonitorRequest(request), decode };
+  return { method: monitorMethod, body: encodeMonitorRequest(request), decode };
 }
 
 function summarise({ node, nodes, groups }: ApiType<"LocalView">): NodeView {

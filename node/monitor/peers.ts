@@ -1,4 +1,4 @@
-import { type Address, addressOf, hasFeature, ProtocolError, type RouteNode } from "#proto";
+import { type Address, addressOf, ProtocolError, type RouteNode } from "#proto";
 import type { Clock } from "#runtime";
 import type { AssembledNode } from "../assembly/node.ts";
 
@@ -8,7 +8,7 @@ const timeoutMs = 1_000;
 const routersMaxAgeMs = 30_000;
 
 export interface PeersOptions {
-  readonly service: Pick<AssembledNode, "mesh" | "rpc" | "router" | "services" | "clusterVersion">;
+  readonly service: Pick<AssembledNode, "mesh" | "rpc" | "router" | "services">;
   readonly clock: Clock;
   /** The nodes of the cluster, as far as this process knows them without a quorum. */
   readonly knownNodes: () => readonly RouteNode[];
@@ -22,8 +22,6 @@ export interface Peer {
 /** A request for several processes. */
 export interface Question<T> {
   readonly method: number;
-  /** The cluster version from which every process can read the request. */
-  readonly since: number;
   readonly body: Uint8Array;
   /** @throws ProtocolError */
   readonly decode: (bytes: Uint8Array) => T;
@@ -55,7 +53,7 @@ export class MonitorPeers {
     const { clock, service } = this.#options;
     const respond = (): void => done([...this.nodes(), ...this.#routers]);
     const isFresh = clock.nowMs() - this.#routersAtMs < routersMaxAgeMs;
-    if (isFresh || !hasFeature(service.clusterVersion(), "monitor")) return respond();
+    if (isFresh) return respond();
     if (this.#waiting.push(respond) > 1) return;
     service.router.admin({ operation: "routers.list", parameters: {} }, timeoutMs, (outcome) => {
       if (outcome.kind === "ok" && Array.isArray(outcome.body)) {
@@ -67,12 +65,11 @@ export class MonitorPeers {
     });
   }
 
-  /** Sends a request to all of `peers` but this process, or to none while one may be too old (R11). */
+  /** Sends a request to all of `peers` but this process. */
   gather<T>(peers: readonly Peer[], question: Question<T>, done: (gathered: Gathered<T>) => void): void {
-    const { mesh, rpc, clusterVersion } = this.#options.service;
+    const { mesh, rpc } = this.#options.service;
     const others = peers.filter(({ address }) => address !== mesh.self);
-    if (others.length === 0 || clusterVersion() < question.since)
-      return done({ found: [], missing: others.map(({ name }) => name) });
+    if (others.length === 0) return done({ found: [], missing: [] });
     const found: [string, T][] = [];
     const missing: string[] = [];
     for (const { name, address } of others) {

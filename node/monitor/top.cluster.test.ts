@@ -6,7 +6,6 @@ import { type ClusterTop, parseTokenFile, type TokenRule } from "#router/http";
 import { Accounts, KeyTraffic } from "#router/routing";
 import { seededRandom, VirtualClock } from "#runtime";
 import { createMonitor } from "../server/monitor.ts";
-import { TestCluster } from "../testing/cluster.ts";
 import { ServedCluster } from "../testing/served-cluster.ts";
 import { SharedTop, sumReports } from "./top.ts";
 import { TopLog } from "./top-log.ts";
@@ -94,19 +93,6 @@ it("a thousand requests share one gathering, which is reused for a second", () =
     clock.advance(1);
   }
   expect([gatherings, responses]).toEqual([2, 1_200]);
-});
-
-it("R11: sends no request for a top list below cluster version 6", () => {
-  const cluster = new TestCluster(
-    ["n1", "n2"],
-    { shards: 1, replicas: 1, partition: "hash" },
-    { supports: 5 },
-  );
-  const [monitor] = ["n1", "n2"].map((name) =>
-    createMonitor({ name, service: cluster.node(name), clock: cluster.clock, localView: () => undefined }),
-  );
-  const top = cluster.wait<ClusterTop>("top", (done) => monitor!.top(done));
-  expect([top.sources, top.missing]).toEqual([["n1"], ["n2"]]);
 });
 
 it("GET /v1/top adds up all processes, names a dead one, and shows a token only what it may read", async () => {

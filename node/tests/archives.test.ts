@@ -1,9 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { type ApiType, archiveLimits, placementGroup, reportText } from "#proto";
 import { parseTokenFile, type TokenRule } from "#router/http";
-import type { Failure } from "#router/routing";
 import { nodeValues } from "../server/metrics.ts";
-import { TestCluster } from "../testing/cluster.ts";
 import { ServedCluster } from "../testing/served-cluster.ts";
 
 const tokens = parseTokenFile(
@@ -201,16 +199,4 @@ describe("the contact of a standby's replayer (R94)", () => {
     expect(body).toMatchObject({ state: "primary", warning: expect.stringContaining("were not applied") });
     expect((await contact()).status).toBe(409);
   });
-});
-
-it("a cluster of version 6 records neither archives nor contacts (R11)", () => {
-  const old = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "range" }, { supports: 6 });
-  const parameters = { archive, cluster: old.model?.state.cluster?.id, by: "b", location: "l", gaps: [] };
-  expect(old.admin("archives.report", parameters)).toMatchObject({ code: "blocked" });
-  expect(old.admin("cluster.get", {}).body).not.toHaveProperty("archives");
-  const report = { follower: "f", archive: { location: "/a", end: 1, restorable_end: 1, read_age_ms: 0 } };
-  const outcome = old.wait<object | Failure>("contact", (done) =>
-    old.any.services.standby.contact(report, 5_000, done),
-  );
-  expect(outcome).toMatchObject({ code: "blocked" });
 });

@@ -8,7 +8,7 @@ import { ConsulService, legacyService, RedisServer } from "#router/compat";
 import { HttpServer, openApi, parseTokenFile, type TokenRule } from "#router/http";
 import { silentLogger } from "#runtime";
 import type { AssembledNode, AssembledRouter } from "../mod.ts";
-import { TestCluster } from "../testing/cluster.ts";
+import type { TestCluster } from "../testing/cluster.ts";
 import { ServedCluster } from "../testing/served-cluster.ts";
 import { settle } from "../testing/settle.ts";
 
@@ -491,17 +491,4 @@ describe("the audit log (R84)", () => {
     });
     expect(records).toMatchObject([{ target: "keyspace=default prefix=q/", outcome: "ok", count: 1 }]);
   });
-});
-
-it("R11: below version 6, placement receives nothing new, and requests work", async () => {
-  const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" }, { supports: 5 });
-  const { router } = cluster.any;
-  const [requests, admin] = [[] as AdminRequest[], router.admin.bind(router)];
-  router.admin = (request, ...rest) => void (requests.push(request) && admin(request, ...rest));
-  const served = new Served(cluster, cluster.any);
-  expect((await served.send("PATCH /v1/admin/config", { body: { split_qps: 7 } })).statusCode).toBe(200);
-  expect((await served.send("DELETE /v1/scan?prefix=a")).statusCode).toBe(200);
-  expect((await served.send("GET /v1/admin/audit")).json()).toMatchObject({ code: "blocked" });
-  cluster.clock.advance(1_000);
-  expect(requests).toStrictEqual([{ operation: "config.set", parameters: { changes: { split_qps: 7 } } }]);
 });

@@ -1,8 +1,8 @@
 import { once } from "node:events";
 import { connect } from "node:net";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { channelProtocol, encodeFrames, multiplexType } from "#client/shared";
-import { type ApiType, closedText, kvMethods, noBytes } from "#proto";
+import { type ApiType, closedText, noBytes } from "#proto";
 import { TestCluster } from "../testing/cluster.ts";
 import { type Ports, TokenCluster } from "../testing/token-cluster.ts";
 import { add, bytes, of, TxnCluster } from "../testing/txn-cluster.ts";
@@ -270,24 +270,6 @@ describe("R95: the shards' leaders", () => {
     expect(outcomes).toMatchObject([{ code: "unavailable", outcome: "not_applied" }]);
     expect(cluster.values("a", "z")).toEqual(["1", "1"]);
   });
-
-  it("receive and accept a rebuild's write as a plain one at cluster version 7 (R11)", () => {
-    const bootstrap = { shards: 1, replicas: 1, partition: "hash", isClosed: true } as const;
-    const cluster = new TestCluster(["n1"], bootstrap, { supports: 7 });
-    const { router } = cluster.any;
-    const send = vi.spyOn(router.context.rpc, "send");
-    const intent = { keyspace: "default", txn: of(add("a")), timeoutMs: 1_000, isRebuild: true };
-    expect(cluster.wait("the write", (done) => router.execute(intent, done))).toMatchObject({
-      kind: "applied",
-    });
-    expect(send.mock.calls.map(([, method]) => method)).toContain(kvMethods.write);
-  });
-});
-
-it("R11: a cluster below version 7 is not closed", () => {
-  const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" }, { supports: 6 });
-  expect(cluster.admin("cluster.close", { source: "a" })).toMatchObject({ code: "blocked" });
-  expect(cluster.admin("tokens.import", { tokens: [] })).toMatchObject({ code: "blocked" });
 });
 
 it("R95: a floor raises the revisions of every shard, by at most a day", { tags: ["slow"] }, async () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { emptyTxn, gates, leaseRowKey, systemKeyspace, type TxnOp } from "#proto";
+import { emptyTxn, leaseRowKey, systemKeyspace, type TxnOp } from "#proto";
 import { ConsulService } from "#router/compat";
 import { HttpServer } from "#router/http";
 import type { TxnOutcome } from "#router/routing";
@@ -320,20 +320,6 @@ describe("R73: a read of several pages shows no part of a transaction", () => {
         expect(a?.Value).toBe(z?.Value);
       }
     });
-  });
-
-  it("without snapshots, a transaction that only reads validates the keys of its trees", async () => {
-    const f = await new Fixture().listen();
-    const write = (text: string) => f.commit([put("t/a", text), put("t/z", text)]);
-    await f.settle(write("old"));
-    const { router } = f.node("n1");
-    vi.spyOn(router, "clusterVersion").mockReturnValue(gates.snapshots - 1);
-    const scan = router.scan.bind(router);
-    vi.spyOn(router, "scan")
-      .mockImplementationOnce(scan)
-      .mockImplementationOnce((intent, done) => void write("new").then(() => scan(intent, done)));
-    const results = resultsOf(await f.settle(f.txn([op("get-tree", "t/a"), op("get-tree", "t/z")])));
-    expect(results.map(({ Value }) => Value)).toEqual([btoa("new"), btoa("new")]);
   });
 
   it("more readers than max_open_snapshots finish, and leave no snapshot open", {

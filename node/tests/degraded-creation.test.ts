@@ -77,10 +77,4 @@ describe("R31: a keyspace", () => {
     cluster.clock.advance(3_000);
     expect(create(cluster).code).toBe("blocked");
   });
-
-  it("R11: needs all its nodes below version 8", { tags: ["slow"] }, () => {
-    const cluster = new TestCluster(names, spec, { supports: 7 });
-    crashAndWait(cluster, "n3");
-    expect(create(cluster).code).toBe("blocked");
-  });
 });

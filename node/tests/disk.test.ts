@@ -66,12 +66,3 @@ it("reports a node's disk, and runs one compaction for two requests", () => {
   expect(show()).toMatchObject({ name: "n2", disk: null, compaction: null });
   expect(cluster.admin("nodes.compact", { name: "n9" }).code).toBe("not_found");
 });
-
-it("R11: compacts no node while one runs an older build, and names that node", () => {
-  const cluster = new TestCluster(["n1"], { ...spec, replicas: 1 }, { supports: 4 });
-  expect(cluster.admin("nodes.compact", { name: "n1" })).toMatchObject({
-    code: "conflict",
-    detail: "compaction needs cluster version 5: upgrade n1 first",
-  });
-  expect(cluster.admin("nodes.get", { name: "n1" }).body).toMatchObject({ disk: null });
-});

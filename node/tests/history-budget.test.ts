@@ -204,31 +204,6 @@ describe("the budget of key history (R119)", () => {
     for (const name of names) f.occupied.set(name, 1_300_000);
     f.until("it still gives way before writes are rejected", () => f.shortened.includes("quiet"));
   });
-
-  it(
-    "R11: an upgraded cluster deletes nothing until it has a budget, and compacts its renewals",
-    slow,
-    () => {
-      const f = new Fixture({ supports: 9 });
-      const changes = { history_disk_percent: 25 };
-      const renewalBytes = () => {
-        const before = f.historyBytes;
-        f.execute("quiet", { kind: "touch", key: Buffer.from("k0"), lifetime: { kind: "for", ms: dayMs } });
-        f.clock.advance(500);
-        return f.historyBytes - before;
-      };
-      expect(f.admin("config.set", { changes }).kind).toBe("error");
-      expect(renewalBytes()).toBeGreaterThan(10_000);
-      for (const name of names) f.restart(name);
-      f.putMany("default", 150);
-      f.clock.advance(60_000);
-      expect(renewalBytes()).toBeLessThan(200);
-      expect(f.shortened).toEqual([]);
-      expect(f.admin("config.set", { changes }).kind).toBe("ok");
-      f.until("shortened", () => f.historyBytes < shareBytes);
-      f.expectSameReplicas();
-    },
-  );
 });
 
 describe("the forecast of a window", () => {

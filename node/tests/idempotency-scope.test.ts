@@ -9,7 +9,6 @@ import {
   type TxnOutcome,
   type TxnRequest,
 } from "#router/routing";
-import type { AssembledNode } from "../mod.ts";
 import { applied, hourMs, LeaseCluster, noSuchLease, type Op, put, timeoutMs } from "../testing/leases.ts";
 import { TokenCluster } from "../testing/token-cluster.ts";
 
@@ -60,19 +59,6 @@ class Cluster extends LeaseCluster {
       sender.send = send;
       for (const resume of held) resume();
     };
-  }
-
-  /** Makes a node's router claim nothing, like one of cluster version 5. */
-  withoutClaims(name: string): AssembledNode {
-    const node = this.node(name);
-    const { sender } = node.router.transactions;
-    const send = sender.send.bind(sender);
-    sender.send = (target, op, timeout, done, identity) => {
-      if (op.kind !== "decide" || !/^(claim|look-up)/.test(op.txnId))
-        return send(target, op, timeout, done, identity);
-      done({ kind: "responded", clockMicros: 0, response: { kind: "read_limit" }, attempts: 0 });
-    };
-    return node;
   }
 }
 
@@ -332,31 +318,6 @@ describe("R70: a transaction's idempotency key does not depend on its keys", () 
 });
 
 describe("R70: routers that claim nothing share the records", () => {
-  it("a retry applies once in both directions, before and after the version rises", () => {
-    const cluster = new Cluster({ supports: 5 });
-    const lease = cluster.grant(hourMs);
-    const send = (key: string, through: AssembledNode, id = key): TxnOutcome =>
-      cluster.request({ then: [increment(key), put("worker", { lease })] }, { id }, through);
-    const sendBoth = (keys: readonly [string, string]): void => {
-      const [old, current] = [cluster.withoutClaims("n1"), cluster.node("n2")];
-      expect([send(keys[0], old), send(keys[1], current)]).toMatchObject([applied, applied]);
-      expect([send(keys[0], current), send(keys[1], old)]).toMatchObject([replayed, replayed]);
-      expect(keys.map((key) => cluster.counter(key))).toEqual([1, 1]);
-    };
-    sendBoth(["a", "b"]);
-    // An older router would not find a record under a derived key.
-    expect(send("other", cluster.node("n2"), "a")).toMatchObject(conflict);
-    for (const name of ["n1", "n2", "n3"]) {
-      cluster.stop(name);
-      cluster.start(name);
-      cluster.until("healthy", () => cluster.isHealthy);
-    }
-    cluster.until("version 6", () => [...cluster.nodes.values()].every((node) => node.clusterVersion() >= 6));
-    sendBoth(["a", "b"]);
-    sendBoth(["c", "d"]);
-    expect(send("other", cluster.node("n2"), "a")).toMatchObject(fresh);
-  });
-
   it("an attach has the home and the fingerprint that cluster version 5 gave it", () => {
     const cluster = new Cluster();
     const { sender } = cluster.any.router.transactions;

@@ -139,13 +139,9 @@ describe("the key history of a keyspace (R77)", () => {
     expect(states).toEqual(["done", "done"]);
   });
 
-  it("R11: needs cluster version 6, and a duration within its bounds", () => {
-    const cluster = new TestCluster(["n1"], { ...spec, shards: 1, replicas: 1 }, { supports: 5 });
+  it("needs a duration within its bounds", () => {
+    const cluster = new TestCluster(["n1"], { ...spec, shards: 1, replicas: 1 });
     const patch = (history_ms: number) => cluster.admin("keyspaces.patch", { name: "default", history_ms });
-    const blocked = { code: "blocked", detail: expect.stringContaining("needs cluster version 6") };
-    expect(patch(hourMs)).toMatchObject(blocked);
-    expect(cluster.admin("keyspaces.create", { name: "other", history_ms: hourMs })).toMatchObject(blocked);
-    expect(cluster.admin("config.set", { changes: { history_keep_bytes: 2 ** 20 } }).kind).toBe("error");
     expect(patch(0)).toMatchObject({ kind: "ok", body: { history_ms: 0 } });
     for (const ms of [-1, 999, 366 * 24 * hourMs]) expect(patch(ms).code).toBe("bad_parameter");
   });

@@ -5,7 +5,7 @@ import { connect } from "node:net";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { type ApiType, operationTags } from "#proto";
 import type { RangeDeleteOutcome } from "#router/routing";
-import { TestCluster } from "../testing/cluster.ts";
+import type { TestCluster } from "../testing/cluster.ts";
 import { TokenCluster } from "../testing/token-cluster.ts";
 import { bytes, of } from "../testing/txn-cluster.ts";
 
@@ -151,17 +151,3 @@ it.for(["default", "large"])(
     expect((await cluster.send(undefined, `GET /v1/ks/${keyspace}/kv/late/1`)).text).toBe("v");
   },
 );
-
-it("R11: below cluster version 6, a long range is deleted by name", () => {
-  const old = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "range" }, { supports: 5 });
-  const keys = numbered("k/", 2_100);
-  let written = 0;
-  for (const key of keys) old.write(key, "v", () => written++);
-  old.until("the keys are written", () => written === keys.length);
-  const slices = countSlices(old);
-  const intent = { keyspace: "default", range: rangeOf("k"), timeoutMs: 5_000 };
-  const outcome = old.wait<RangeDeleteOutcome>("the delete", (done) =>
-    old.any.router.deleteRange(intent, done),
-  );
-  expect([outcome, slices()]).toMatchObject([{ deleted: keys.length }, 0]);
-});

@@ -117,11 +117,6 @@ describe("R86: the limit on a principal's leases", () => {
   });
 });
 
-it("R11: below cluster version 6, a lease has no owner", () => {
-  const [granted] = new Cluster({ supports: 5 }).request("a", "n1");
-  expect(granted).toMatchObject({ kind: "granted", owner: undefined });
-});
-
 describe("R86: leases and sessions of tokens", () => {
   let cluster: TokenCluster;
   let ports: Ports;

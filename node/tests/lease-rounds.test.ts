@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
-import { gates, hasFeature, idempotencyKeyOf } from "#proto";
+import { idempotencyKeyOf } from "#proto";
 import { applied, hourMs, keysOf, LeaseCluster, put, timeoutMs } from "../testing/leases.ts";
 
 class Cluster extends LeaseCluster {
@@ -141,23 +141,6 @@ describe("the rounds of a lease", () => {
     cluster.until("no lock is left", isUnlocked, 200);
   });
 
-  it("R11: a router that has yet to learn of cluster version 7 replays a grant of one entry", () => {
-    const id = cluster.timedKey();
-    const lease = cluster.grant(hourMs, id);
-    const { router, services } = cluster.node("n2");
-    const Leases = services.leases.constructor as new (options: object) => typeof leases;
-    const outdated = new Leases({
-      clock: cluster.clock,
-      random: cluster.random,
-      execute: router.execute.bind(router),
-      read: router.read.bind(router),
-      clusterVersion: () => gates.derivedLeaseIds - 1,
-      cache: { isStandby: false, mayBeStale: false },
-    });
-    const retry = cluster.wait("the retry", (done) => outdated.grant({ ttlMs: hourMs, id, timeoutMs }, done));
-    expect(retry).toMatchObject({ lease });
-  });
-
   it("R61: a grant's UUIDv7 is replayed, then rejected, and never revives the lease", () => {
     cluster.admin("config.set", { changes: { idempotency_keep_ms: 5_000 } });
     const id = cluster.timedKey();
@@ -169,21 +152,4 @@ describe("the rounds of a lease", () => {
     expect(cluster.tryGrant("n3", id)).toMatchObject({ code: "idempotency_expired" });
     expect(cluster.call("show", lease)).toMatchObject({ code: "no_such_lease" });
   });
-});
-
-it("R11: a grant from before cluster version 7 is replayed after it", { tags: ["slow"] }, () => {
-  const cluster = new Cluster({ supports: gates.derivedLeaseIds - 1 });
-  cluster.grant(hourMs);
-  const id = cluster.timedKey();
-  const { leases } = cluster.any.services;
-  const cost = cluster.costOf((done) => leases.grant({ ttlMs: hourMs, id, timeoutMs }, done));
-  expect(cost).toMatchObject({ entries: 2 });
-  const lease = cluster.grant(hourMs, id);
-  for (const name of ["n1", "n2", "n3"]) {
-    cluster.stop(name);
-    cluster.start(name);
-    cluster.until("healthy", () => cluster.isHealthy);
-  }
-  cluster.until("the version", () => hasFeature(cluster.node("n1").clusterVersion(), "derivedLeaseIds"));
-  expect(cluster.tryGrant("n1", id)).toMatchObject({ lease });
 });

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { encodeNoop, latin1Of, noBytes, prefixEnd, type SliceStart, type TxnOp } from "#proto";
 import type { ReadOutcome, Router, ScanOutcome, VersionsIntent, VersionsOutcome } from "#router/routing";
-import { TestCluster } from "../testing/cluster.ts";
+import type { TestCluster } from "../testing/cluster.ts";
 import { Cluster as RecoverableCluster } from "../testing/recovery.ts";
 import { add, bytes, of, TxnCluster } from "../testing/txn-cluster.ts";
 
@@ -288,13 +288,4 @@ it("R43: a time before a recovery is compacted, and history continues after it",
   const earliest = rejected.kind === "failed" ? (rejected.earliestMicros ?? 0) : 0;
   const values = [earliest, after - 1, after].map((micros) => textOf(readAt(c, c.any.router, "a", micros)));
   expect(values).toEqual(["1", "2", "3"]);
-});
-
-it("R11: below cluster version 6 no node is sent a time, which it would ignore", () => {
-  const c = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" }, { supports: 5 });
-  expect(readAt(c, c.any.router, "a", c.clock.wallMicros())).toMatchObject({
-    code: "unavailable",
-    attempts: 0,
-    detail: expect.stringContaining("needs cluster version 6"),
-  });
 });

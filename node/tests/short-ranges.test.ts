@@ -128,13 +128,6 @@ describe("a short range of a hash keyspace", () => {
     for (const through of [router, cluster.any.router]) expect(list(cluster, through, "k")).toEqual(keys);
     expect([router.inFlight, router.inFlightBytes]).toEqual([0, 0]);
   });
-
-  it("R11: takes one call for each shard below cluster version 7", () => {
-    const old = new TestCluster(["n1"], { shards: 4, replicas: 1, partition: "hash" }, { supports: 6 });
-    const { router } = old.any;
-    old.put("k");
-    expect(costOf(router, () => expect(list(old, router, "k")).toEqual(["k"])).calls).toBe(4);
-  });
 });
 
 describe("a short range delete", () => {

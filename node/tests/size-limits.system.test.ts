@@ -227,13 +227,3 @@ it("R85: a new keyspace has its limit", () => {
   cluster.admin("keyspaces.create", { name: "small", replicas: 1, max_bytes: 4_096 });
   expect(viewOf(cluster, "small")).toMatchObject({ bytes: 0, max_bytes: 4_096, full: false });
 });
-
-it("R11: below cluster version 6 a size limit is rejected, and removing one is no change", () => {
-  const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" }, { supports: 5 });
-  const blocked = { code: "blocked", detail: expect.stringContaining("needs cluster version 6") };
-  const limit = { max_bytes: 4_096, history_ms: 0 };
-  expect(cluster.admin("keyspaces.create", { name: "small", replicas: 1, ...limit })).toMatchObject(blocked);
-  expect(cluster.admin("keyspaces.patch", { name: "default", ...limit })).toMatchObject(blocked);
-  expect(cluster.admin("keyspaces.patch", { name: "default", max_bytes: 0 })).toMatchObject({ kind: "ok" });
-  expect([viewOf(cluster, "small"), viewOf(cluster)?.max_bytes]).toEqual([undefined, undefined]);
-});

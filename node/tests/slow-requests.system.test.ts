@@ -206,11 +206,4 @@ describe("the log of slow requests", () => {
     await Promise.all(["a", "z"].map((key) => f.send("http", `/v1/kv/${key}`, put)));
     expect(longest(f.takeLine())).toBe("lock_wait");
   });
-
-  it("R11: gets no timing from a leader while older routers may run", async () => {
-    const f = await new Fixture({ supports: 4 }).listen();
-    f.delaySyncs(250);
-    await f.send("http", "/v1/kv/private", put);
-    expect(longest(f.takeLine())).toBe("replica");
-  });
 });

@@ -21,11 +21,8 @@ const whole = { keyspaces: ["default"], ttlMs: 600_000, timeoutMs };
 const gone = { kind: "failed", code: "snapshot_gone" };
 
 class Cluster extends RecoverableCluster {
-  constructor(shards = 4, partition: "hash" | "range" = "hash", names = ["n1", "n2", "n3"], supports = 6) {
-    super(names, { shards, replicas: 3, partition }, { supports });
-    this.until("the version", () =>
-      [...this.nodes.values()].every((node) => node.clusterVersion() >= supports),
-    );
+  constructor(shards = 4, partition: "hash" | "range" = "hash", names = ["n1", "n2", "n3"]) {
+    super(names, { shards, replicas: 3, partition });
   }
 
   tryOpen(intent: Partial<OpenIntent> = {}, through: AssembledNode = this.any): OpenOutcome {

@@ -7,7 +7,7 @@ import { ConsulService, RedisServer } from "#router/compat";
 import { HttpServer, parseTokenFile, type TokenRule } from "#router/http";
 import type { Failure, StandbyApi } from "#router/routing";
 import { nodeValues } from "../server/metrics.ts";
-import { TestCluster } from "../testing/cluster.ts";
+import type { TestCluster } from "../testing/cluster.ts";
 import { LeaseCluster } from "../testing/leases.ts";
 import { Cluster as RecoverableCluster } from "../testing/recovery.ts";
 import { ServedCluster } from "../testing/served-cluster.ts";
@@ -271,10 +271,4 @@ it("the keys of a lease that ends on a standby are deleted", () => {
   cluster.until("the keys are gone", () =>
     ["a", "b", "c"].every((key) => cluster.get(key).kind === "absent"),
   );
-});
-
-it("a standby needs cluster version 6 (R11)", () => {
-  const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" }, { supports: 5 });
-  expect(call(cluster, "enter")).toMatchObject({ code: "blocked", outcome: "not_applied" });
-  expect(cluster.put("a")).toMatchObject({ kind: "put" });
 });

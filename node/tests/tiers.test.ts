@@ -117,29 +117,4 @@ describe("three warm and three cold nodes", () => {
     for (let i = 0; i < 40; i++) c.put("a");
     expect(["n2", "n3"].map((name) => c.node(name).host.ailment)).toEqual(["slow_disk", undefined]);
   });
-
-  it("keep their data spread after an upgrade from a release without tiers, until a tier is set (R11)", () => {
-    const c = new Cluster(2, { supports: 4 });
-    for (const [operation, parameters] of [
-      ["keyspaces.patch", { name: "default", tier: "cold" }],
-      ["keyspaces.create", { name: "k", tier: "auto" }],
-      ["config.set", { changes: { cold_after_ms: 5000 } }],
-      ["config.set", { changes: { snapshot_pause_ms: 100 } }],
-    ] as const)
-      expect(JSON.stringify(c.admin(operation, parameters))).toMatch(/needs cluster version 5/);
-    for (const name of [...cold, ...warm]) {
-      c.stop(name);
-      c.launch(name);
-      c.until("healthy", () => c.nodes.size === 6 && c.isHealthy);
-    }
-    c.until("version 5", () => c.any.clusterVersion() >= 5);
-    c.run(5000);
-    const nodes = () => c.ok<{ items: ApiType<"Node">[] }>("nodes.list").items;
-    expect(nodes().map(({ tier, replicas }) => [tier, replicas])).toEqual(Array(6).fill(["warm", 1]));
-    expect(c.tiers.note).toMatch(/no effect until a keyspace's tier is set/);
-    c.ok("keyspaces.patch", { name: "default", tier: "warm" });
-    c.until("all on warm nodes", () =>
-      nodes().every(({ name, replicas }) => replicas === (isCold(name) ? 0 : 2)),
-    );
-  });
 });

@@ -541,17 +541,6 @@ it("R83, R72: a process without a table has no verdict on a stored token, and is
   await cluster.close();
 });
 
-it("R11: below cluster version 6 no token is stored, and no node is asked for one", () => {
-  const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" }, { supports: 5 });
-  cluster.any.services.tokens.start();
-  expect(cluster.any.ready()).toBe(true);
-  cluster.clock.advance(1_000);
-  const fields = { name: "a", grants: write, digest: new Uint8Array(32) };
-  expect(cluster.admin("tokens.create", fields)).toMatchObject({ code: "blocked" });
-  expect(tokenValues(cluster.any)).toMatchObject({ kvorum_token_table_loaded: 0 });
-  expect(cluster.any.services.tokens.ageMs).toBeLessThan(500);
-});
-
 it("a token that is used all the time costs one log entry in five minutes", () => {
   const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" });
   const { tokens: sync } = cluster.any.services;

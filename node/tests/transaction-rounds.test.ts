@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { emptyTxn, hasFeature } from "#proto";
+import { emptyTxn } from "#proto";
 import { isUnchanged, type TxnOutcome } from "#router/routing";
 import type { AssembledNode } from "../assembly/node.ts";
 import { add, bytes, get, of, TxnCluster } from "../testing/txn-cluster.ts";
@@ -156,7 +156,6 @@ it("R41: the values that a read-only transaction holds are charged, and limited 
 it("R89: reservations that wait leave the router's capacity to other requests", () => {
   const cluster = new TxnCluster();
   const { router, services } = cluster.front;
-  cluster.until("version 6", () => hasFeature(router.clusterVersion(), "reservations"));
   router.setLimits({ ...router.limits, requests: 8 });
   const wanted = { keyspace: "default", keys: [{ key: bytes("hot") }], owner: "greedy", isExclusive: false };
   for (let i = 0; i < 20; i++) {

@@ -1,11 +1,4 @@
-import {
-  defaultSlots,
-  evenBoundaries,
-  firstVacancy,
-  hasFeature,
-  type KeyspaceTier,
-  type Partition,
-} from "#proto";
+import { defaultSlots, evenBoundaries, firstVacancy, type KeyspaceTier, type Partition } from "#proto";
 import { plural } from "#runtime";
 import {
   type Checker,
@@ -136,7 +129,6 @@ function countVacancies(
   replicas: number,
   distinctHosts: boolean,
 ): number {
-  if (!hasFeature(state.cluster?.version, "initialVacancies")) return 0;
   const replicasOn = (nodes: readonly Located[]): number =>
     Math.min(replicas, distinctHosts ? countHosts(nodes) : nodes.length);
   const members = [...state.nodes.values()].filter(({ membership }) => isStaying(membership));

@@ -149,7 +149,7 @@ function planMerges(model: Model, policy: Policy): Command[] {
     // A merge that waited for the limiter would keep other operations from both shards.
     if (command.move !== undefined && !limiter.has(command.move)) continue;
     if (command.move !== undefined) limiter.take(command.move);
-    commands.push(automatic(model, command, "size"));
+    commands.push(automatic(command, "size"));
     if (running + commands.length === policy.concurrentMax) break;
     excluded.add(first.id).add(second.id);
     surplus.set(keyspace, spare - 1);

@@ -2,7 +2,6 @@ import { hasFeature, type NodeId } from "#proto";
 import { type Checker, settledAfterMs, unsteadyShards } from "../model/model.ts";
 import { sameLabels } from "../state/apply/nodes.ts";
 import { isNewerDescriptor } from "../state/apply/shards.ts";
-import { isBehindBarrier } from "../state/barrier.ts";
 import type { Command } from "../state/commands.ts";
 
 /** Records the newer epochs that shard leaders report (R32). */
@@ -60,15 +59,14 @@ export const recordFailures: Checker = ({ state, nodes, nowMs, wallMicros }) => 
 
 /**
  * Raises the cluster version to the lowest that any node or stateless router supports (R11, R58). A node that
- * is down counts with the version it last reported, because it will return with the same build. It never
- * stops behind the barrier, where a raise would gain nothing and keep old nodes from rolling back (R141).
+ * is down counts with the version it last reported, because it will return with the same build.
  */
 export const raiseClusterVersion: Checker = ({ state, nodes, routersSupport = Number.POSITIVE_INFINITY }) => {
   const supported = [...nodes.values()].map(({ row, reported }) =>
     Math.min(row.supports, reported?.info.supports ?? row.supports),
   );
   const version = Math.min(...supported, routersSupport);
-  return state.cluster !== undefined && version > state.cluster.version && !isBehindBarrier(version)
+  return state.cluster !== undefined && version > state.cluster.version
     ? [{ name: "cluster.raise", version }]
     : [];
 };

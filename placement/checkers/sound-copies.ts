@@ -3,7 +3,7 @@
  * copy is probably sound, and may be the only sound one (R117).
  * @module
  */
-import { hasFeature, isVacancy, type NodeId, type ReplicaDescriptor } from "#proto";
+import { isVacancy, type NodeId, type ReplicaDescriptor } from "#proto";
 import { type GroupModel, isJoint, isVoter, type Model, titleOf } from "../model/model.ts";
 import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
 import type { ScrubRow } from "../state/records.ts";
@@ -32,8 +32,6 @@ export function needsReading(model: Model, group: GroupModel): boolean {
  * @returns what the removal of the group's damaged voter waits for, or undefined if it may proceed
  */
 export function whyCopyIsNeeded(model: Model, group: GroupModel): string | undefined {
-  // No node of such a cluster can be asked to read a replica.
-  if (!hasFeature(model.state.cluster?.version, "scrub")) return undefined;
   if (isMismatched(model.state, group.id)) return mismatchText(group);
   const read = model.copiesRead?.get(group.id);
   if (read === undefined) return `the other copies of ${titleOf(group)} are being read`;

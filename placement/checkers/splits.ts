@@ -90,7 +90,7 @@ export const checkSplits: Checker = (model) => {
     if (!isLarge && sustainedRate(model, shard) <= rateMax) continue;
     if (!isIdle(shard)) continue;
     if (isUnsplittable(shard) || splits.some((row) => postpones(model, row, shard, isLarge))) continue;
-    if (isLarge) commands.push(automatic(model, bySize, "size"));
+    if (isLarge) commands.push(automatic(bySize, "size"));
     else if (samplingReplica(model, shard)?.indivisible === undefined) busy.push(shard);
   }
   if (busy.length > 0 && !splits.some((row) => hasResetRates(model, row)))
@@ -137,16 +137,16 @@ function splitsByLoad(model: Model, busy: readonly GroupModel[]): Command[] {
     if (nodeShares <= nodeSharesMin) return [];
     const rate = Math.round(sustainedRate(model, shard));
     const reason = `shard ${shard.id} serves ${rate} requests/s, more than split_qps (${model.settings.split_qps})`;
-    return beginLoadSplit(model, { shard, nodeShares, reason });
+    return beginLoadSplit({ shard, nodeShares, reason });
   });
 }
 
-function beginLoadSplit(model: Model, { shard, nodeShares, reason }: LoadSplit): Command {
+function beginLoadSplit({ shard, nodeShares, reason }: LoadSplit): Command {
   // Load for six nodes becomes three parts, whose halves fit them, and not four.
   const laterWays = Math.ceil(Math.round(nodeShares) / loadWaysMax);
   const ways = Math.max(2, Math.round(nodeShares / Math.max(1, laterWays)));
   const step = { kind: "suggest", by: "load", ways: Math.min(ways, loadWaysMax) } as const;
-  return automatic(model, beginSplit(shard, reason, step), "load");
+  return automatic(beginSplit(shard, reason, step), "load");
 }
 
 /** Whether a shard of an overloaded node may be split now. Its sample must be of its present range. */
@@ -164,7 +164,7 @@ export function allowsOverloadSplits({ settings }: Model): boolean {
 
 /** Begins as many of the splits as may run now. */
 export function loadSplits(model: Model, splits: readonly LoadSplit[]): Command[] {
-  return splits.slice(0, startableSplits(model)).map((split) => beginLoadSplit(model, split));
+  return splits.slice(0, startableSplits(model)).map((split) => beginLoadSplit(split));
 }
 
 function sustainedRate(model: Model, shard: GroupModel): number {

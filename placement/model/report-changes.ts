@@ -105,7 +105,6 @@ function loadDiffers(previous: LoadReport | undefined, now: LoadReport | undefin
     differsEnough(previous.writesPerSecond, now.writesPerSecond, 5) ||
     differsEnough(previous.readsPerSecond, now.readsPerSecond, 5) ||
     differsEnough(previous.missesPerSecond ?? 0, now.missesPerSecond ?? 0, 5) ||
-    differsEnough(previous.leaderReadsPerSecond ?? 0, now.leaderReadsPerSecond ?? 0, 5) ||
     differsEnough(previous.sustainedPerSecond, now.sustainedPerSecond, 5) ||
     cpuDiffers(previous.cpu, now.cpu)
   );

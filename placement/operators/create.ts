@@ -1,4 +1,4 @@
-import { hasFeature, type NodeId, type ReplicaDescriptor } from "#proto";
+import type { NodeId, ReplicaDescriptor } from "#proto";
 import { lacksSuccessor } from "../model/absence.ts";
 import {
   bytesOf,
@@ -227,12 +227,8 @@ export function beginSplit(shard: GroupModel, reason: string, step: Step): Comma
 }
 
 /** Marks a split or merge as a checker's. Such a split pins no shard, and such a merge ends no snapshot. */
-export function automatic(
-  { state }: Model,
-  command: CommandOf<"operation.begin">,
-  trigger: "size" | "load",
-): Command {
-  return hasFeature(state.cluster?.version, "emptyMerges") ? { ...command, trigger } : command;
+export function automatic(command: CommandOf<"operation.begin">, trigger: "size" | "load"): Command {
+  return { ...command, trigger };
 }
 
 /** Returns the step that splits a shard at known boundaries. */

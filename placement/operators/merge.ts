@@ -149,7 +149,7 @@ export function yieldToSnapshot(
 
 /**
  * Explains the timeout of a freeze that was ordered and did not take effect. A shard rejects a valid freeze
- * only under a snapshot (R55) or locks (R53), and a leader of an earlier release reports neither.
+ * only under a snapshot (R55) or locks (R53).
  */
 export function freezeObstacle(
   model: Model,

@@ -2,7 +2,6 @@ import { describe, expect, it } from "vitest";
 import { raiseClusterVersion } from "../checkers/reports.ts";
 import { MachineFixture } from "../testing/machine-fixture.ts";
 import { modelOf } from "../testing/model-fixture.ts";
-import { checkClusterVersion } from "./command-versions.ts";
 import type { Command, CommandResult } from "./commands.ts";
 import { recoverPlacement } from "./recovery.ts";
 import { loadState } from "./tables.ts";
@@ -82,14 +81,5 @@ describe("the cluster version (R11)", () => {
     expect(raiseClusterVersion(model)).toEqual(
       want === undefined ? [] : [{ name: "cluster.raise", version: want }],
     );
-  });
-
-  it("gates each command, with or without an idempotency key", () => {
-    const command: Command = { name: "config.set", changes: {} };
-    const once: Command = { name: "once", key: "k", fingerprint: "f", status: 200, body: null, command };
-    for (const wanted of [command, once]) {
-      expect(checkClusterVersion(wanted, 0)).toMatch(/config.set needs cluster version 1/);
-      expect(checkClusterVersion(wanted, 1)).toBeUndefined();
-    }
   });
 });

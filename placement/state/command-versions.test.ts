@@ -1,15 +1,18 @@
 import { expect, it } from "vitest";
 import { checkClusterVersion } from "./command-versions.ts";
-import { decodeCommand, encodeCommand } from "./commands.ts";
+import { type Command, decodeCommand, encodeCommand } from "./commands.ts";
 
-it.each([{ sharing_enabled: false }, { max_leases_per_token: 1 }, { max_leases_per_file_token: 1 }])(
-  "R11: %o needs cluster version 6",
-  (changes) => {
-    const command = { name: "config.set", changes } as const;
-    expect(checkClusterVersion(command, 5)).toContain("needs cluster version 6");
-    expect(checkClusterVersion(command, 6)).toBeUndefined();
-  },
-);
+it("R11: a new setting needs its version, also with an idempotency key or an audit record", () => {
+  const command: Command = { name: "config.set", changes: { max_idempotency_keys_per_shard: 1_000 } };
+  const once: Command = { name: "once", key: "k", fingerprint: "f", status: 200, body: null, command };
+  for (const wanted of [command, once, { name: "audit", entries: [], command: once } as const]) {
+    expect(checkClusterVersion(wanted, 10)).toContain(
+      "max_idempotency_keys_per_shard needs cluster version 11",
+    );
+    expect(checkClusterVersion(wanted, 11)).toBeUndefined();
+  }
+  expect(checkClusterVersion({ name: "config.set", changes: { replicas: 5 } }, 10)).toBeUndefined();
+});
 
 it("R11: a stored token with the role backup needs cluster version 11, also in an import", () => {
   const grants = [{ role: "read" }, { role: "backup" }] as const;

@@ -2,11 +2,11 @@
  * The initial state of group 0.
  * @module
  */
+import { hasMeaning } from "#legacy";
 import {
   advisedHistoryDiskPercent,
   type Charter,
   type Founder,
-  hasFeature,
   type NodeId,
   placementGroup,
   type ReplicaDescriptor,
@@ -118,8 +118,8 @@ function writeFirstRows(
     {
       ...tables.state.settings,
       replicas,
-      merge_empty: hasFeature(supports, "emptyMerges"),
-      history_disk_percent: hasFeature(supports, "historyBudget") ? advisedHistoryDiskPercent : 0,
+      merge_empty: hasMeaning(supports, "emptyMerges"),
+      history_disk_percent: hasMeaning(supports, "historyBudget") ? advisedHistoryDiskPercent : 0,
     },
     1,
   );

@@ -324,7 +324,7 @@ const records = {
     startedMicros: "uint",
     finishedMicros: "uint?",
     detail: "string?",
-    /** Set for a rebalance that relieves overloaded nodes. Needs `gates.cpuLoad`. */
+    /** Set for a rebalance that relieves overloaded nodes. */
     trigger: "SplitBy?",
   },
 

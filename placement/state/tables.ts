@@ -137,7 +137,7 @@ export interface RowWriter {
 export class Tables {
   /**
    * The leader's wall clock at the entry, without its recent steps forward. Records age by it (R113). Entries
-   * below `gates.clusterClock` lack it, and their records age by the timestamp.
+   * below cluster version 9 lack it, and their records age by the timestamp.
    */
   steadyMicros: number | undefined;
   readonly state: PlacementState;

@@ -2,7 +2,7 @@
  * The tier of each node and shard, as the replicated state determines it.
  * @module
  */
-import { type GroupId, hasFeature, type NodeId, type Tier, tierLabel } from "#proto";
+import { type GroupId, type NodeId, type Tier, tierLabel } from "#proto";
 import type { NodeRow } from "./records.ts";
 import type { PlacementState } from "./state.ts";
 
@@ -16,8 +16,7 @@ export function hasColdLabel({ labels }: Pick<NodeRow, "labels">): boolean {
  */
 export function tierOfNode({ cluster, nodes }: PlacementState, id: NodeId): Tier {
   const row = nodes.get(id);
-  const isInForce =
-    cluster !== undefined && hasFeature(cluster.version, "tiers") && cluster.ignoresTierLabels !== true;
+  const isInForce = cluster?.ignoresTierLabels !== true;
   return isInForce && row !== undefined && hasColdLabel(row) ? "cold" : "warm";
 }
 

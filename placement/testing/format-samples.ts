@@ -55,7 +55,7 @@ export const nodeReports: readonly NodeReport[] = [
   {
     ...report,
     cachedBytes: 77,
-    replicas: [{ ...replica, load: { ...rates, missesPerSecond: 2.5, leaderReadsPerSecond: 3 } }],
+    replicas: [{ ...replica, load: { ...rates, missesPerSecond: 2.5, unused: 3 } }],
   },
   {
     ...report,

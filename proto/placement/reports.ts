@@ -141,11 +141,8 @@ const records = {
     splitHint: "SplitHint?",
     /** The part of `readsPerSecond` that was not served from memory. Absent if there is none. */
     missesPerSecond: "number?",
-    /**
-     * The part of `readsPerSecond` that would follow the leadership to another node. Absent if there is
-     * none. Only placement leaders of releases up to 0.9.0 read it.
-     */
-    leaderReadsPerSecond: "number?",
+    /** Release 0.10.0 sends a rate here, which no leader reads. */
+    unused: "number?",
     /** Absent from releases up to 0.9.0. */
     cpu: "ReplicaCpu?",
     /** Why a split by load would fail. Only a replica that takes much of a busy node's time checks that. */
@@ -280,7 +277,7 @@ const records = {
        * the merge target has applied the merge.
        */
       destroy: { group: "uint", replicaId: "positive", reason: "string", into: "MergedInto?" },
-      /** Proposes a later start of the window of key history. Needs `gates.historyBudget` (R119). */
+      /** Proposes a later start of the window of key history. See R119. */
       shorten: { group: "positive", sinceMicros: "uint" },
     },
   },

@@ -5,15 +5,18 @@ import type { SessionWrite } from "#router/routing";
  * client do (R59).
  */
 export class SharedClientSession {
-  /** A router has shown that the session may cover any keys. Three of four writes then do. */
-  isOfferedAll = false;
+  readonly #mayCoverAnyKeys: boolean;
   #next = 1;
   /** In ascending order. */
   readonly #open = new Set<number>();
   readonly #id: string;
 
-  /** @param number - tells the sessions of one run apart */
-  constructor(number: 1 | 2) {
+  /**
+   * @param number - tells the sessions of one run apart
+   * @param mayCoverAnyKeys - three of four writes then do
+   */
+  constructor(number: 1 | 2, { mayCoverAnyKeys = false } = {}) {
+    this.#mayCoverAnyKeys = mayCoverAnyKeys;
     this.#id = `00000000c11e000${number}`;
   }
 
@@ -24,7 +27,7 @@ export class SharedClientSession {
   begin(wallMicros: number): { readonly attempt: () => SessionWrite; readonly end: () => void } {
     const sequence = this.#next++;
     const startedMs = Math.floor(wallMicros / 1_000);
-    const coversAnyKeys = this.isOfferedAll && sequence % 4 !== 0;
+    const coversAnyKeys = this.#mayCoverAnyKeys && sequence % 4 !== 0;
     this.#open.add(sequence);
     return {
       attempt: () => {

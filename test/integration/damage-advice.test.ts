@@ -188,7 +188,7 @@ it(
     n1.start();
     await untilItSays(n1, "no other node of its cluster responds: start them");
     n2.start();
-    await untilItSays(n1, "placement has no leader, or one of an older release: start the other nodes");
+    await untilItSays(n1, "placement has no leader: start the other nodes");
     n3.start();
     await expectRepaired(n1);
 

@@ -4,7 +4,6 @@
  */
 import { archiveLimits, shortArchiveId, timeMicrosMax } from "#proto";
 import type { ArchiveReport } from "../../state/records.ts";
-import { requireVersion } from "../request/cluster-version.ts";
 import {
   type AdminContext,
   type Handler,
@@ -20,7 +19,6 @@ import { archiveViews } from "../views/archive-views.ts";
 export const archiveHandlers: Readonly<Record<string, Handler>> = {
   "archives.list": readOnly(({ model }, parameters) => {
     parameters.end();
-    requireVersion(model.state, "archives", "a record of archives needs");
     return list(archiveViews(model));
   }),
   "archives.report": reportArchive,
@@ -32,7 +30,6 @@ function changeArchive(name: "archive.base" | "archive.forget"): Handler {
   return (context, parameters, respond) => {
     const id = parameters.requiredText("name");
     parameters.end();
-    requireVersion(context.model.state, "archives", "a record of archives needs");
     if (!context.model.state.archives.has(id)) throw new AdminError("not_found", `archive ${id} not found`);
     submit(
       context,
@@ -47,7 +44,6 @@ function reportArchive({ model, record }: AdminContext, parameters: Parameters, 
   const cluster = parameters.requiredText("cluster");
   const baseServedMicros = parameters.integer("base_served", 1) ?? 0;
   const report = reportOf(parameters);
-  requireVersion(model.state, "archives", "a record of archives needs");
   if (cluster !== model.state.cluster?.id)
     throw new AdminError("conflict", "the archive belongs to another cluster");
   record({ name: "archive.report", report, baseServedMicros }, (result) => {

@@ -3,8 +3,6 @@
  * @module
  */
 import { floorLeadMsMax } from "#proto";
-import type { Model } from "../../model/model.ts";
-import { requireVersion } from "../request/cluster-version.ts";
 import { type AdminContext, type Respond, submit } from "../request/context.ts";
 import { AdminError, type Parameters } from "../request/parameters.ts";
 
@@ -13,7 +11,6 @@ export function closeCluster(context: AdminContext, parameters: Parameters, resp
   const source = parameters.requiredText("source");
   const replaces = parameters.text("replaces");
   parameters.end();
-  requireRebuildVersion(context.model, "a rebuild");
   const command = { name: "cluster.close", source, ...(replaces === undefined ? {} : { replaces }) } as const;
   submit(context, { command, status: 200, body: { closed: true }, isOperation: false }, respond);
 }
@@ -30,7 +27,6 @@ export function openCluster(context: AdminContext, parameters: Parameters, respo
   const body = { closed: false };
   if (state.standby.isClosed !== true && source === undefined)
     return respond({ kind: "ok", status: 200, body });
-  requireRebuildVersion(context.model, "a rebuild");
   const command = {
     name: "cluster.open",
     ...(source === undefined ? {} : { source }),
@@ -38,9 +34,4 @@ export function openCluster(context: AdminContext, parameters: Parameters, respo
     ...(force ? { force } : {}),
   } as const;
   submit(context, { command, status: 200, body, isOperation: false }, respond);
-}
-
-/** @throws AdminError blocked (R11) */
-export function requireRebuildVersion({ state }: Model, what: string): void {
-  requireVersion(state, "rebuild", `${what} needs`);
 }

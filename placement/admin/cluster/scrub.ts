@@ -7,7 +7,6 @@ import { type Model, nameOf } from "../../model/model.ts";
 import type { CommandOf } from "../../state/commands.ts";
 import type { ScrubRow, ScrubRun } from "../../state/records.ts";
 import { descriptorOf, differingKinds, progressOf } from "../../state/scrubs.ts";
-import { requireVersion } from "../request/cluster-version.ts";
 import { type AdminContext, type Handler, type Respond, readOnly, submit } from "../request/context.ts";
 import { AdminError } from "../request/parameters.ts";
 import { scrubSummary } from "../views/scrub-views.ts";
@@ -17,13 +16,11 @@ const mismatchesListedMax = 100;
 export const scrubHandlers: Readonly<Record<string, Handler>> = {
   "scrub.get": readOnly((context, parameters) => {
     parameters.end();
-    requireVersion(context.model.state, "scrub", "a scrub needs");
     return scrubView(context);
   }),
   "scrub.start": (context, parameters, respond) => {
     const shard = parameters.integer("shard", 0);
     parameters.end();
-    requireVersion(context.model.state, "scrub", "a scrub needs");
     const { state } = context.model;
     if (shard !== undefined && descriptorOf(state, shard) === undefined)
       throw new AdminError("not_found", `shard ${shard} not found`);
@@ -33,7 +30,6 @@ export const scrubHandlers: Readonly<Record<string, Handler>> = {
   },
   "scrub.cancel": (context, parameters, respond) => {
     parameters.end();
-    requireVersion(context.model.state, "scrub", "a scrub needs");
     const id = context.model.state.scrubRun?.id ?? 0;
     change(context, { name: "scrub.end", id, state: "cancelled", skips: [] }, 200, respond);
   },

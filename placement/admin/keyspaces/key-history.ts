@@ -6,18 +6,16 @@ import { historyMsMax, historyMsMin, isSameRange } from "#proto";
 import { defaultKeyspace } from "../../checkers/keyspaces.ts";
 import type { Model } from "../../model/model.ts";
 import { findKeyspace } from "../../state/state.ts";
-import { requireVersion } from "../request/cluster-version.ts";
 import { AdminError, type Parameters } from "../request/parameters.ts";
 
-/** @throws AdminError bad_parameter, or blocked in a cluster that cannot keep history (R11) */
-export function takeHistoryMs({ state }: Model, parameters: Parameters): number | undefined {
+/** @throws AdminError bad_parameter */
+export function takeHistoryMs(parameters: Parameters): number | undefined {
   const ms = parameters.integer("history_ms", 0);
   if (ms === undefined || ms === 0) return ms;
   if (ms < historyMsMin || ms > historyMsMax) {
     const allowed = `0, or from ${historyMsMin} (1 s) to ${historyMsMax} (365 days)`;
     throw new AdminError("bad_parameter", `history_ms: must be ${allowed}`);
   }
-  requireVersion(state, "commitTimes", "key history needs");
   return ms;
 }
 

@@ -1,12 +1,4 @@
-import {
-  defaultSlots,
-  hasFeature,
-  isName,
-  type KeyspaceTier,
-  keyspaceListTrustMs,
-  keyspaceTiers,
-  systemKeyspace,
-} from "#proto";
+import { defaultSlots, isName, keyspaceListTrustMs, keyspaceTiers, systemKeyspace } from "#proto";
 import { plural } from "#runtime";
 import { defaultKeyspace, planKeyspace } from "../../checkers/keyspaces.ts";
 import { keyspaceSize } from "../../checkers/size-limits.ts";
@@ -16,7 +8,6 @@ import { withSizeLimit } from "../../state/apply/size-limits.ts";
 import type { Command } from "../../state/commands.ts";
 import type { KeyspaceSpec } from "../../state/records.ts";
 import { findKeyspace } from "../../state/state.ts";
-import { requireVersion } from "../request/cluster-version.ts";
 import {
   type AdminContext,
   type PendingCheck,
@@ -61,8 +52,8 @@ export function createKeyspace(context: AdminContext, parameters: Parameters, re
   const own = parameters.integer("replicas", 1, 5);
   const replicas = own ?? model.settings.replicas;
   const tier = parameters.choice("tier", keyspaceTiers);
-  const historyMs = takeHistoryMs(model, parameters) ?? inheritedHistoryMs(model);
-  const maxBytes = takeMaxBytes(model, parameters) ?? 0;
+  const historyMs = takeHistoryMs(parameters) ?? inheritedHistoryMs(model);
+  const maxBytes = takeMaxBytes(parameters) ?? 0;
   parameters.end();
   if (!isName(keyspace)) throw new AdminError("bad_parameter", `name: must be ${nameRule}`);
   if (replicas % 2 === 0) throw new AdminError("bad_parameter", "replicas: must be one of 1, 3, 5");
@@ -77,7 +68,7 @@ export function createKeyspace(context: AdminContext, parameters: Parameters, re
     slots,
     replicas,
     historyMs,
-    ...(isLogged(model, tier) ? { tier } : {}),
+    ...(tier === undefined ? {} : { tier }),
   };
   const command = planKeyspace(model, own === undefined ? wanted : { ...wanted, ownReplicas: true });
   if (typeof command === "string") {
@@ -118,8 +109,8 @@ export function patchKeyspace(context: AdminContext, parameters: Parameters, res
   const { model } = context;
   const name = parameters.requiredText("name");
   const tier = parameters.choice("tier", keyspaceTiers);
-  const historyMs = takeHistoryMs(model, parameters);
-  const maxBytes = takeMaxBytes(model, parameters);
+  const historyMs = takeHistoryMs(parameters);
+  const maxBytes = takeMaxBytes(parameters);
   parameters.end();
   if (tier === undefined && historyMs === undefined && maxBytes === undefined)
     throw new AdminError("bad_parameter", "tier, history_ms or max_bytes: missing");
@@ -134,7 +125,7 @@ export function patchKeyspace(context: AdminContext, parameters: Parameters, res
   const body = { ...view, tier: tier ?? view.tier, history_ms: historyMs ?? view.history_ms };
   const change = (command: Command): void =>
     submit(context, { command, status: 200, body, isOperation: false }, respond);
-  const logged = isLogged(model, tier) ? { tier } : undefined;
+  const logged = tier === undefined ? undefined : { tier };
   const kept =
     historyMs !== undefined && (historyMs > 0 || history !== undefined) ? { keepMs: historyMs } : undefined;
   if (maxBytes !== undefined && (maxBytes > 0 || sizeLimit !== undefined))
@@ -158,17 +149,6 @@ export function awaitKeyspacePatched(
     (history_ms == null ? undefined : missingHistory(model, String(name))) ??
     (max_bytes == null ? undefined : missingSizeLimit(model, published?.(), String(name)));
   return whenComplete(waitFor, missing, respond);
-}
-
-/**
- * Whether a requested tier goes into the log. Before the cluster has tiers, every keyspace is warm already.
- * @throws AdminError blocked for any other tier in such a cluster (R11)
- */
-function isLogged({ state }: Model, tier: KeyspaceTier | undefined): tier is KeyspaceTier {
-  if (tier === undefined) return false;
-  if (tier === "warm") return hasFeature(state.cluster?.version, "tiers");
-  requireVersion(state, "tiers", `tier ${tier} needs`);
-  return true;
 }
 
 /** Delays the response until every shard of the new keyspace has a leader, its replicas and history. */

@@ -6,11 +6,10 @@ import { type RouteTable, sizeLimitBytesMin } from "#proto";
 import { keyspaceSize } from "../../checkers/size-limits.ts";
 import type { Model } from "../../model/model.ts";
 import { findKeyspace } from "../../state/state.ts";
-import { requireVersion } from "../request/cluster-version.ts";
 import { AdminError, type Parameters } from "../request/parameters.ts";
 
-/** @throws AdminError bad_parameter, or blocked in a cluster that cannot limit a size (R11) */
-export function takeMaxBytes({ state }: Model, parameters: Parameters): number | undefined {
+/** @throws AdminError bad_parameter */
+export function takeMaxBytes(parameters: Parameters): number | undefined {
   const bytes = parameters.integer("max_bytes", 0);
   if (bytes === undefined || bytes === 0) return bytes;
   if (bytes < sizeLimitBytesMin)
@@ -18,7 +17,6 @@ export function takeMaxBytes({ state }: Model, parameters: Parameters): number |
       "bad_parameter",
       `max_bytes: must be at least ${sizeLimitBytesMin}, or 0 for no limit`,
     );
-  requireVersion(state, "sizeLimits", "a size limit needs");
   return bytes;
 }
 

@@ -3,7 +3,6 @@
  * @module
  */
 import { standbyText } from "#proto";
-import { requireVersion } from "../request/cluster-version.ts";
 import {
   type AdminContext,
   type Handler,
@@ -23,7 +22,6 @@ export function changeStandby(context: AdminContext, parameters: Parameters, res
   const next = standby.serial + Number(on && !standby.on);
   const serial = parameters.integer("serial", 1) ?? next;
   parameters.end();
-  requireVersion(context.model.state, "standby", "a standby needs");
   if (serial !== next)
     throw new AdminError("conflict", `the standby's serial would be ${next}, not ${serial}`);
   if (standby.on === on) return respond({ kind: "ok", status: 200, body: {} });

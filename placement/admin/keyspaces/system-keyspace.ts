@@ -4,7 +4,6 @@ import { planKeyspace } from "../../checkers/keyspaces.ts";
 import type { Model, NodeModel } from "../../model/model.ts";
 import type { Command } from "../../state/commands.ts";
 import { findKeyspace } from "../../state/state.ts";
-import { requireVersion } from "../request/cluster-version.ts";
 import { type AdminContext, type Respond, submit } from "../request/context.ts";
 import { AdminError, type Parameters } from "../request/parameters.ts";
 
@@ -17,7 +16,6 @@ export function ensureSystemKeyspace(context: AdminContext, parameters: Paramete
   parameters.end();
   if (findKeyspace(model.state, systemKeyspace) !== undefined)
     return respond({ kind: "ok", status: 200, body: {} });
-  requireVersion(model.state, "systemKeyspace", "this request needs");
   submit(context, { command: planSystemKeyspace(model), status: 200, body: {}, isOperation: false }, respond);
 }
 

@@ -1,4 +1,4 @@
-import { type ApiType, type Compaction, formatTimeToMs, gates, hasFeature, type StorageStatus } from "#proto";
+import { type ApiType, type Compaction, formatTimeToMs, type StorageStatus } from "#proto";
 import { type AdminContext, type Respond, takeNode } from "../request/context.ts";
 import { AdminError, type Parameters } from "../request/parameters.ts";
 import { nodeView } from "../views/views.ts";
@@ -14,7 +14,7 @@ export function getNode(context: AdminContext, parameters: Parameters, respond: 
     const compaction = status?.compaction === undefined ? null : compactionView(status.compaction);
     respond({ kind: "ok", status: 200, body: { ...view, disk, compaction } satisfies ApiType<"Node"> });
   };
-  if (node.liveness === "down" || !hasFeature(context.model.state.cluster?.version, "nodeStorage")) reply();
+  if (node.liveness === "down") reply();
   else context.storage(node.row.id, { action: "status" }, reply);
 }
 
@@ -26,13 +26,6 @@ export function compactNode(context: AdminContext, parameters: Parameters, respo
   const { model } = context;
   const { row, liveness } = takeNode(model, parameters);
   parameters.end();
-  if (!hasFeature(context.model.state.cluster?.version, "nodeStorage")) {
-    const older = [...model.nodes.values()]
-      .filter((node) => !hasFeature(node.reported?.info.supports ?? node.row.supports, "nodeStorage"))
-      .map((node) => node.row.name);
-    const remedy = older.length === 0 ? "try again shortly" : `upgrade ${older.join(", ")} first`;
-    throw new AdminError("conflict", `compaction needs cluster version ${gates.nodeStorage}: ${remedy}`);
-  }
   if (liveness === "down") throw new AdminError("conflict", `${row.name} is down`);
   context.storage(row.id, { action: "compact" }, (status) => {
     if (status?.compaction !== undefined)

@@ -3,7 +3,6 @@
  * @module
  */
 import { type ApiType, hexOf, isTokenName, type StoredToken, tokenLimits, tokenNameRule } from "#proto";
-import { requireRebuildVersion } from "../cluster/rebuild.ts";
 import { type AdminContext, type Respond, submit } from "../request/context.ts";
 import { AdminError, Parameters } from "../request/parameters.ts";
 import { takeGrants } from "./token-parameters.ts";
@@ -25,7 +24,6 @@ export function importTokens(context: AdminContext, parameters: Parameters, resp
   const { tokens: rows, tokensVersion } = context.model.state;
   const given = readTokens(parameters.take("tokens"));
   parameters.end();
-  requireRebuildVersion(context.model, "an import of tokens");
   const own = [...rows.values()].filter(({ isImported }) => isImported !== true).map(({ token }) => token);
   const taken = new Set(own.flatMap(identitiesOf));
   const tokens: StoredToken[] = [];

@@ -18,7 +18,6 @@ import { isExpired } from "../../state/apply/tokens.ts";
 import type { CommandOf } from "../../state/commands.ts";
 import type { TokenRow } from "../../state/records.ts";
 import { findKeyspace } from "../../state/state.ts";
-import { requireVersion } from "../request/cluster-version.ts";
 import {
   type AdminContext,
   type Handler,
@@ -60,7 +59,6 @@ export const tokenHandlers: Readonly<Record<string, Handler>> = {
 
 function create(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { state, wallMicros } = context.model;
-  requireVersion(state, "storedTokens", "stored tokens need");
   const name = takeName(parameters);
   const identity = { id: state.tokensVersion + 1, name, digest: takeDigest(parameters), replaced: [] };
   const token = { ...identity, grants: takeGrants(parameters), createdMicros: wallMicros };

@@ -1,4 +1,4 @@
-import { type ApiType, hasFeature } from "#proto";
+import type { ApiType } from "#proto";
 import { rounded } from "#runtime";
 import { coresOf } from "../../model/load.ts";
 import type { GroupModel, Model, NodeModel } from "../../model/model.ts";
@@ -27,10 +27,9 @@ export function loadCounts(model: Model): Pick<ApiType<"Cluster">["nodes"], "sat
   return { ...(saturated > 0 && { saturated }), ...(slow > 0 && { slow }) };
 }
 
-/** Null while no leader reports on the shard, or while some nodes report no CPU time. */
+/** Null while no leader reports on the shard. */
 export function shardCores(model: Model, shard: GroupModel): number | null {
-  const isKnown = shard.lead !== undefined && hasFeature(model.state.cluster?.version, "cpuLoad");
-  return isKnown ? rounded(coresOf(model, shard)) : null;
+  return shard.lead === undefined ? null : rounded(coresOf(model, shard));
 }
 
 function slownessOf({ liveness, reported }: NodeModel): NonNullable<NodeModel["reported"]>["slowness"] {

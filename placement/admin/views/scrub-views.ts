@@ -1,13 +1,9 @@
-import { type ApiType, formatTimeToMs, type GroupId, hasFeature } from "#proto";
+import { type ApiType, formatTimeToMs, type GroupId } from "#proto";
 import type { Model } from "../../model/model.ts";
 import type { ScrubRow } from "../../state/records.ts";
 import { neverScrubbed, scrubAgeMs, scrubRowOf } from "../../state/scrubs.ts";
 
 type Records = Pick<Model, "state" | "wallMicros">;
-
-export function hasScrubs({ state }: Records): boolean {
-  return hasFeature(state.cluster?.version, "scrub");
-}
 
 export function scrubSummary({ state, wallMicros }: Records): ApiType<"ScrubSummary"> {
   const overdueMs = 2 * state.settings.scrub_interval_ms;

@@ -1,7 +1,6 @@
 import {
   type ApiType,
   formatTimeToMs,
-  hasFeature,
   hexOf,
   type KeyspaceDescriptor,
   type ReplicaDescriptor,
@@ -33,7 +32,7 @@ import { keyspaceHistoryView, nodeHistoryView } from "./history-views.ts";
 import { type Holdings, holdingsOf, isListed } from "./holdings.ts";
 import { idempotencyView } from "./idempotency-view.ts";
 import { loadCounts, nodeLoadView, shardCores } from "./load-views.ts";
-import { hasScrubs, scrubSummary, shardScrub } from "./scrub-views.ts";
+import { scrubSummary, shardScrub } from "./scrub-views.ts";
 import { placementWarning, survivalView } from "./survival.ts";
 import { shardTemperature, shardTierView, tiersView } from "./tier-views.ts";
 
@@ -80,8 +79,8 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
     empty_nodes: emptyNodes(model),
     config: { ...state.settings },
     tiers: tiersView(model),
-    ...(hasFeature(state.cluster?.version, "archives") ? { archives: archiveViews(model) } : {}),
-    ...(hasScrubs(model) ? { scrub: scrubSummary(model) } : {}),
+    archives: archiveViews(model),
+    scrub: scrubSummary(model),
     shard_clocks: clocksView(model),
     idempotency: idempotencyView(model),
     ...(state.standby.on ? { standby: true } : {}),
@@ -160,7 +159,7 @@ export function shardView(model: Model, shard: GroupModel): ApiType<"Shard"> {
     temperature: shardTemperature(model, shard),
     health: shard.health,
     condition: conditionOf(model, shard),
-    ...(hasScrubs(model) ? { scrub: shardScrub(model, shard.id) } : {}),
+    scrub: shardScrub(model, shard.id),
     ...(shard.operation === undefined ? {} : { operation: String(shard.operation.id) }),
   };
 }

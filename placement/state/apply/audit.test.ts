@@ -1,7 +1,6 @@
 import { expect, it } from "vitest";
 import type { AuditEntry } from "#proto";
 import { MachineFixture } from "../../testing/machine-fixture.ts";
-import { checkClusterVersion } from "../command-versions.ts";
 import { type Command, encodeCommand } from "../commands.ts";
 import { encodeEntry } from "../machine.ts";
 
@@ -72,19 +71,6 @@ it("R84: records are bounded by bytes and by age, and no id is used twice", () =
   f.machine.load();
   f.one(append(entry("late")), 4_000_000_000);
   expect([...f.machine.state.audit.rows.values()]).toMatchObject([{ id: 202, entry: { key: "late" } }]);
-});
-
-it("R11: records and their settings need cluster version 6", () => {
-  const change = { name: "config.set", changes: { replicas: 5 } } as const;
-  const commands: Command[] = [
-    append(),
-    { name: "audit", entries: [], command: change },
-    { ...change, changes: { audit_keep_ms: 3_600_000 } },
-  ];
-  for (const command of commands) {
-    expect(checkClusterVersion(command, 5)).toContain("needs cluster version 6");
-    expect(checkClusterVersion(command, 6)).toBeUndefined();
-  }
 });
 
 it.each([

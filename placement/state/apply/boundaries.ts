@@ -3,7 +3,7 @@
  * *pinned* shard starts at one that an operator has chosen, and none does.
  * @module
  */
-import { hasFeature } from "#proto";
+import { hasMeaning } from "#legacy";
 import type { OperationRow, ShardRow } from "../records.ts";
 import type { PlacementState } from "../state.ts";
 import type { Tables } from "../tables.ts";
@@ -12,12 +12,12 @@ type Origin = Pick<ShardRow, "isPinned" | "isForLoad">;
 
 /** The pin of a new shard. Below its version there is none, because older members would not store it. */
 export function newPin({ cluster }: PlacementState): Origin {
-  return hasFeature(cluster?.version, "emptyMerges") ? { isPinned: true } : {};
+  return hasMeaning(cluster?.version, "pins") ? { isPinned: true } : {};
 }
 
 export function originOfSplit(state: PlacementState, { trigger }: OperationRow): Origin {
   if (trigger === undefined) return newPin(state);
-  return trigger === "load" && hasFeature(state.cluster?.version, "loadBoundaries")
+  return trigger === "load" && hasMeaning(state.cluster?.version, "loadBoundaries")
     ? { isForLoad: true }
     : {};
 }

@@ -1,4 +1,5 @@
-import { type GroupId, hasFeature, type NodeId, type SplitChild } from "#proto";
+import { hasMeaning } from "#legacy";
+import type { GroupId, NodeId, SplitChild } from "#proto";
 import { invariant } from "#runtime";
 import type { CommandOf, NewJob } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
@@ -125,7 +126,7 @@ export function startTask(tables: Tables, c: CommandOf<"operation.begin">, id: n
   const task = job?.tasks[c.task];
   if (job?.state !== "running" || task?.state !== "waiting") return `task ${c.task} is not waiting`;
   const to = c.move?.to ?? task.to;
-  const isRedirected = to !== task.to && hasFeature(tables.state.cluster?.version, "redirects");
+  const isRedirected = to !== task.to && hasMeaning(tables.state.cluster?.version, "redirects");
   const started = isRedirected ? { ...task, to, reason: c.reason } : task;
   putTask(tables, job, c.task, { ...started, state: "running", attempts: task.attempts + 1, operation: id });
   return undefined;

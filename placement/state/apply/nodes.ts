@@ -1,4 +1,5 @@
-import { buildTooOldError, hasFeature, isName, type Membership } from "#proto";
+import { hasMeaning } from "#legacy";
+import { buildTooOldError, isName, type Membership } from "#proto";
 import { plural } from "#runtime";
 import type { CommandOf } from "../commands.ts";
 import { failureCountAt, failureCountMax, leaderWaitMs } from "../failures.ts";
@@ -80,11 +81,11 @@ export function raiseVersion(tables: Tables, c: CommandOf<"cluster.raise">, stam
  * upgrade and a recovery both raise the version only here.
  */
 export function upgradeState(tables: Tables, cluster: ClusterRow, version: number): void {
-  const gains = (feature: "emptyMerges" | "tiers"): boolean =>
-    !hasFeature(cluster.version, feature) && hasFeature(version, feature);
-  if (gains("emptyMerges")) pinEarlierShards(tables);
+  const gains = (meaning: "pins" | "tierLabels"): boolean =>
+    !hasMeaning(cluster.version, meaning) && hasMeaning(version, meaning);
+  if (gains("pins")) pinEarlierShards(tables);
   // A `tier=cold` label from before tiers means something else, and must not empty the nodes that have it.
-  const ignoresTierLabels = gains("tiers") && [...tables.state.nodes.values()].some(hasColdLabel);
+  const ignoresTierLabels = gains("tierLabels") && [...tables.state.nodes.values()].some(hasColdLabel);
   tables.putCluster({ ...cluster, version, ...(ignoresTierLabels && { ignoresTierLabels }) });
 }
 

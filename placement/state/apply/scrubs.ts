@@ -2,7 +2,8 @@
  * Keeps the records of scrubs (R106).
  * @module
  */
-import { type GroupId, hasFeature, placementGroup } from "#proto";
+import { hasMeaning } from "#legacy";
+import { type GroupId, placementGroup } from "#proto";
 import { invariant } from "#runtime";
 import type { Command, CommandOf } from "../commands.ts";
 import type { Comparison } from "../records.ts";
@@ -103,7 +104,7 @@ function endRun(tables: Tables, { id, state, skips }: CommandOf<"scrub.end">): A
 /** Starts the age of the groups that have no record, so that neither a new one nor an upgrade is overdue. */
 export function trackScrubs(tables: Tables, stampMicros: number): void {
   const { state } = tables;
-  if (!hasFeature(state.cluster?.version, "scrub")) return;
+  if (!hasMeaning(state.cluster?.version, "scrubAges")) return;
   for (const { id } of scrubRowsOf(state))
     if (!state.scrubs.has(id)) tables.putScrub(neverScrubbed(id, stampMicros));
 }

@@ -1,3 +1,4 @@
+import { hasMeaning } from "#legacy";
 import {
   compareBytes,
   type GroupId,
@@ -122,7 +123,7 @@ export function deleteKeyspace(
     .map((row) => row.descriptor)
     .filter((shard) => shard.keyspace === c.id)
     .map((shard) => shard.id);
-  const retiresChildren = hasFeature(state.cluster?.version, "retiredChildren");
+  const retiresChildren = hasMeaning(state.cluster?.version, "retiredChildren");
   const ids = [...shards, ...(retiresChildren ? unrecordedChildren(tables, c.id) : [])];
   for (const id of ids) tables.retireShard(id);
   tables.deleteKeyspace(c.id);

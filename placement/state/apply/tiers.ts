@@ -2,7 +2,8 @@
  * Applies the commands for tiers.
  * @module
  */
-import { type GroupId, hasFeature, type KeyspaceDescriptor, type KeyspaceTier } from "#proto";
+import { hasMeaning } from "#legacy";
+import type { GroupId, KeyspaceDescriptor, KeyspaceTier } from "#proto";
 import type { CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
 import type { ShardRow } from "../records.ts";
@@ -48,7 +49,7 @@ export function setKeyspaceTier(tables: Tables, c: CommandOf<"keyspace.tier">, s
   const event = { atMicros: stampMicros, kind: "keyspace_changed", reason };
   const rows = [...state.shards.values()].filter(({ descriptor }) => descriptor.keyspace === c.id);
   const hasDecisions =
-    rows.length <= decidedShardsMax || !hasFeature(state.cluster?.version, "tierDecisionsLimit");
+    rows.length <= decidedShardsMax || !hasMeaning(state.cluster?.version, "tierDecisionsLimit");
   for (const row of rows) {
     putTierFields(tables, row, before === "cold" && c.tier === "auto" ? { cold: true } : {});
     if (hasDecisions) tables.recordDecision(row.descriptor.id, event);

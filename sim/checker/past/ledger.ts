@@ -89,8 +89,6 @@ interface KeyspaceRecord {
 export class Ledger {
   /** The highest clock that any shard has reached. */
   clockMicros = 0;
-  /** The last clock at which a shard applied its part of a transaction without a commit time; 0 if none. */
-  untimedMicros = 0;
   changeCount = 0;
   readonly counts: Record<string, number> = {};
   readonly #names = new Map<number, { readonly name: string; readonly partition: Partition }>();

@@ -125,7 +125,7 @@ export class Recorder {
     this.ledger.record({ ...applied, reads: txn === undefined ? [] : txnKeys(txn), ranges: [], writes });
   }
 
-  #decide(applied: Applied, step: TxnTry, { txnId, verdict, commitMicros, parts }: Decided): void {
+  #decide(applied: Applied, step: TxnTry, { txnId, verdict, commitMicros }: Decided): void {
     if (verdict === "abort" || this.#decided.has(txnId)) return;
     const timed =
       commitMicros === undefined
@@ -134,7 +134,7 @@ export class Recorder {
     this.#decided.set(txnId, timed);
     if ((commitMicros ?? 0) > applied.micros + 1_000)
       this.ledger.count("homes whose clock a vote raised by over 1 ms");
-    this.#execute(applied, step, verdict, timed, parts.length > 0);
+    this.#execute(applied, step, verdict, timed);
   }
 
   #finish(applied: Applied, txnId: string, key: Uint8Array, verdict: Verdict): void {
@@ -146,23 +146,17 @@ export class Recorder {
     const timed = this.#decided.get(txnId);
     if ((timed?.micros ?? 0) > applied.micros + 1_000)
       this.ledger.count("parts whose clock a finish raised by over 1 ms");
-    this.#execute(applied, prepare, verdict, timed, true);
+    this.#execute(applied, prepare, verdict, timed);
   }
 
-  /** Each part of a transaction without a commit time counts as a transaction of its shard. */
   #execute(
     applied: Applied,
     { part: { txn, ranges } }: TxnTry,
     branch: "then" | "else",
     timed: Transaction | undefined,
-    hasOtherParts: boolean,
   ): void {
     const { ledger } = this;
     const transaction = timed ?? transactionOf(applied);
-    if (timed === undefined && hasOtherParts) {
-      ledger.untimedMicros = Math.max(ledger.untimedMicros, ledger.clockMicros);
-      ledger.count("parts without a commit time");
-    }
     const { id, micros } = transaction;
     const reads = [...txn.if, ...txn[branch]].map(({ key }) => key);
     const writes = applied.writes.map((row) => writeOf(row, transaction));

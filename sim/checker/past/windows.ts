@@ -63,7 +63,7 @@ export class Windows {
     if (setting === undefined || setting.limits.keepMs === 0 || setting.lacking.length > 0)
       return Number.POSITIVE_INFINITY;
     const byAge = wallMicros - 1_000 * this.#keepMsMin;
-    return Math.max(setting.micros, this.#ledger.untimedMicros, byAge, this.#bySize(keyspace));
+    return Math.max(setting.micros, byAge, this.#bySize(keyspace));
   }
 
   /** A shard cuts at the boundary of a bucket, so it may keep well below its limit, but not a quarter. */

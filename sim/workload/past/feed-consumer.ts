@@ -23,8 +23,6 @@ type DumpedPart = Pick<Extract<DumpOutcome, { kind: "opened" }>, "revision" | "e
 
 export interface FeedContext extends Pick<StoreContext, "clock" | "endpoints" | "count"> {
   readonly ledger: Ledger;
-  /** Called once if the feed has ended for a valid reason. */
-  readonly onCompacted: () => void;
 }
 
 /** Follows the ordered feed of one keyspace. Its events are checked at the end of the run (R79). */
@@ -120,14 +118,9 @@ export class FeedConsumer extends MovingWatch implements Feed {
     };
   }
 
-  /** Only a transaction without a commit time, during an upgrade, can end a feed that has not passed it. */
+  /** No valid reason ends an ordered feed that is being followed. */
   protected override acceptsCompaction(): boolean {
-    if (this.isStopped) return true;
-    const reached = this.events.findLast(({ kind }) => kind === "progress")?.micros ?? 0;
-    if (this.#context.ledger.untimedMicros <= reached) return false;
-    this.#context.count("feeds ended by a transaction without a commit time");
-    this.#context.onCompacted();
-    return true;
+    return this.isStopped;
   }
 
   protected receive(event: WatchEvent): void {

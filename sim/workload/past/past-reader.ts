@@ -32,8 +32,7 @@ export function isValidRejection(
   keyspace: string,
   { code, detail, earliestMicros }: Failure,
 ): boolean {
-  const { count, plan } = client.context;
-  if (code === "conflict") return plan.faultKinds.includes("upgrade");
+  const { count } = client.context;
   if (code === "bad_parameter" && detail.includes("in the future")) count("times rejected as in the future");
   else if (code !== "compacted") return false;
   else if (earliestMicros !== undefined) checkWindow(client, context, keyspace, earliestMicros);

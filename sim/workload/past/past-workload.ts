@@ -66,12 +66,11 @@ export class PastWorkload {
     for (const feed of plan.feeds) this.#follow(feed, 4 * clients.context.plan.burstEveryMs);
   }
 
-  /** A new consumer replaces one whose feed has ended. */
   #follow(plan: FeedPlan, delayMsMax: number): void {
     const { context, random, spawn } = this.#clients;
     const name = `f${this.#feeds.length + 1}`;
-    const own = { ledger: this.#context.ledger, onCompacted: () => this.#follow(plan, 100) };
-    const feed = new FeedConsumer(name, plan, random.fork(name), { ...context, ...own });
+    const { ledger } = this.#context;
+    const feed = new FeedConsumer(name, plan, random.fork(name), { ...context, ledger });
     this.#feeds.push(feed);
     feed.start(delayMsMax);
     if (plan.base === "dump") spawn(`dump of ${name}`, (client) => feed.dump(client));
@@ -125,8 +124,7 @@ export class PastWorkload {
       const whole = this.#scenarios.filter(({ keys }) => keys.every((name) => state.has(name)));
       checkState(whole, micros, (name) => state.get(name));
     }
-    // No earlier time is a state, and a read must not return one.
-    for (const { micros } of ledger.transactions.filter((one) => one.micros >= ledger.untimedMicros))
+    for (const { micros } of ledger.transactions)
       checkState(this.#scenarios, micros, (name) => ledger.rowAt(name, micros));
     for (const listing of this.#reader.listings) checkListing(ledger, listing);
     checkFeeds(ledger, this.#feeds);

@@ -25,7 +25,7 @@ export function* checkRecordRetention(clock: VirtualClock, endpoint: Endpoint): 
       endpoint.request<boolean>(
         ({ router }, respond) =>
           router.admin(request, 5000, ({ kind }) =>
-            respond(kind === "ok" && hasFeature(router.clusterVersion(), "separateResults")),
+            respond(kind === "ok" && hasFeature(router.clusterVersion(), "lastingKeys")),
           ),
         done,
       ),
@@ -35,12 +35,6 @@ export function* checkRecordRetention(clock: VirtualClock, endpoint: Endpoint): 
     return wait((done) => endpoint.request(({ router }, respond) => router.execute(intent, respond), done));
   };
   while ((yield* configure()) !== true) yield* sleep(clock, settingsMs);
-  const hasLastingKeys = yield* wait<boolean | undefined>((done) =>
-    endpoint.request(
-      ({ router }, respond) => respond(hasFeature(router.clusterVersion(), "lastingKeys")),
-      done,
-    ),
-  );
   yield* sleep(clock, settingsMs);
   while ((yield* execute("first", [put]))?.kind !== "applied") yield* sleep(clock, 100);
   for (let i = 0; i < 2; i++) yield* execute(`large-${i}`, [put, get]);
@@ -48,7 +42,6 @@ export function* checkRecordRetention(clock: VirtualClock, endpoint: Endpoint): 
   const retry = yield* execute("first", [put]);
   if (isFresh(retry) || (retry?.kind === "failed" && retry.code === "idempotency_expired"))
     throw violation("large results or reads have evicted a record (R69)");
-  if (!hasLastingKeys) return;
 
   const small: TxnOp = { ...put, value: new Uint8Array(1) };
   for (let i = 0; i <= keepPerShard; i++) yield* execute(`other-${i}`, [small]);

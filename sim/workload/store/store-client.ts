@@ -1,4 +1,4 @@
-import { hasFeature, txnItems } from "#proto";
+import { txnItems } from "#proto";
 import {
   all,
   type Failure,
@@ -184,9 +184,8 @@ export class StoreClient {
 
   /** Treats reservations as `POST /v1/txn` does. */
   #execute(intent: TxnIntent, reservation: string | undefined): RouterRequest<TxnOutcome> {
-    const { count, clientSession } = this.context;
+    const { count } = this.context;
     return ({ router, services }, done) => {
-      clientSession.isOfferedAll ||= hasFeature(router.clusterVersion(), "anyKeySessions");
       const { reservations } = services;
       let isHeld = false;
       const execute = (passed: TxnIntent): void => {

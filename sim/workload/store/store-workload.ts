@@ -18,9 +18,7 @@ import { readSnapshot } from "./snapshot-reader.ts";
 import { StoreClient, type StoreContext } from "./store-client.ts";
 import { StoreWatchers } from "./store-watchers.ts";
 
-/**
- * The codes with which a valid request may fail: always, under faults, and before an upgrade has finished.
- */
+/** The codes with which a valid request may fail: always, and under faults. */
 const endedCodes: ReadonlySet<string> = new Set(["no_such_lease", "snapshot_gone"]);
 const faultCodes: ReadonlySet<string> = new Set([
   "timeout",
@@ -29,7 +27,6 @@ const faultCodes: ReadonlySet<string> = new Set([
   "storage_full",
   "contention",
 ]);
-const oldVersionCodes: ReadonlySet<string> = new Set(["cross_shard", "not_implemented"]);
 
 export interface StoreWorkloadOptions
   extends Omit<StoreContext, "requests" | "clientSession" | "count" | "onFailure"> {
@@ -65,7 +62,7 @@ export class StoreWorkload {
     this.#context = {
       ...shared,
       requests: new Requests(shared.clock),
-      clientSession: new SharedClientSession(2),
+      clientSession: new SharedClientSession(2, { mayCoverAnyKeys: true }),
       count: (what, times = 1) => {
         this.counts[what] = (this.counts[what] ?? 0) + times;
       },
@@ -225,7 +222,6 @@ export class StoreWorkload {
     const { plan, count } = this.#context;
     if (code === "contention") count("contention failures");
     if (endedCodes.has(code) || (code === "no_such_keyspace" && detail.includes(scratchKeyspace))) return;
-    if (plan.faultKinds.includes("upgrade") && oldVersionCodes.has(code)) return;
     if (!faultCodes.has(code)) this.#rejection ??= `${what}: ${code}: ${detail}`;
     if (plan.mustProgress) throw new Violation("clients make progress", `${what}: ${code}: ${detail}`);
   }
