@@ -3,10 +3,10 @@
  * @module
  */
 
-export { unwrapIdentity } from "./identity.ts";
-export { hasMeaning } from "./meanings.ts";
-export { decodeLegacyEntry, legacyEntryFormat } from "./shard-entry.ts";
 export { possiblyOnlyKeyspace } from "./archive-scope.ts";
 export { SlotCandidates } from "./backup-slots.ts";
+export { unwrapIdentity } from "./identity.ts";
+export { hasMeaning } from "./meanings.ts";
 export { decodeLegacyApplied, decodeLegacyHardState } from "./raft-rows.ts";
 export { decodeLegacySessionRow } from "./session-rows.ts";
+export { decodeLegacyEntry, legacyEntryFormat } from "./shard-entry.ts";

@@ -102,6 +102,13 @@ const modules: Readonly<Record<string, Module>> = {
 const open = ["runtime", "proto"];
 /** The only files of the product that import `#legacy`, so that a reader finds every use of an old format. */
 const legacyCallers = [
+  "placement/state/apply/boundaries.ts",
+  "placement/state/apply/jobs.ts",
+  "placement/state/apply/nodes.ts",
+  "placement/state/apply/scrubs.ts",
+  "placement/state/apply/shards.ts",
+  "placement/state/apply/tiers.ts",
+  "placement/state/first-replica.ts",
   "backup/archive/lost-marker.ts",
   "backup/restore/saved-keyspace.ts",
   "raft/host/log/rows.ts",

@@ -349,12 +349,12 @@ describe("a snapshot over all shards", () => {
     expect(c.list()).toHaveLength(4);
   });
 
-  it.each([5, 6])("R43: opened at version %i takes no place after a recovery, and is closed", (version) => {
-    const c = new Cluster(2, "hash", undefined, version);
+  it("R43: takes no place after a recovery, and is closed", () => {
+    const c = new Cluster(2, "hash");
     c.configure({ max_open_snapshots: 2 });
     const old = [c.open(), c.open()];
     const labels = c.any.shards.machineOf(1)?.cuts.all.map(({ label }) => label?.id);
-    expect(labels, "R11").toEqual(version === 5 ? [undefined, undefined] : old);
+    expect(labels).toEqual(old);
     c.putAll("new");
     c.until("all replicas are caught up", () => c.isCaughtUp);
     for (const name of ["n1", "n2", "n3"]) c.crash(name);

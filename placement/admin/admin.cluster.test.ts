@@ -17,7 +17,7 @@ describe("bodies", () => {
     expect(body).toMatchObject({
       cluster: "test",
       cluster_id: "c".repeat(32),
-      version: 1,
+      version: 10,
       placement: { leader: "n1", term: expect.any(Number), members: ["n1", "n2", "n3"] },
       nodes: { up: 3, suspect: 0, down: 0, draining: 0, sick: 0 },
       shards: { total: 16, healthy: 16, under_replicated: 0, leaderless: 0 },
@@ -52,7 +52,7 @@ describe("bodies", () => {
       labels: {},
       weight: 1,
       version: "0.1.0",
-      supports: 1,
+      supports: 10,
       replicas: 16,
       leaders: expect.any(Number),
       bytes: 100,

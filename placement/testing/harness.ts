@@ -15,6 +15,7 @@ import {
   metaTags,
   type NodeId,
   placementGroup,
+  previousClusterVersion,
   type ReplicaDescriptor,
   type RouteDelta,
   type RouteTable,
@@ -155,7 +156,7 @@ function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, route
       pid: 1,
       version: "0.1.0",
       startedAtMs: 1_700_000_000_000,
-      supports: 1,
+      supports: previousClusterVersion,
     },
     capacity: () => ({ diskFreeBytes: 1e9, diskTotalBytes: 2e9, bytes: 100, fsyncP99Ms: 1 }),
     shards: {
@@ -209,7 +210,14 @@ export class PlacementHarness extends VirtualCluster<string> {
       clusterId,
       clusterName,
       defaultKeyspace: this.#spec,
-      node: { name, http: `${name}:7401`, labels: {}, version: "0.1.0", supports: 1, nonce: `nonce-${name}` },
+      node: {
+        name,
+        http: `${name}:7401`,
+        labels: {},
+        version: "0.1.0",
+        supports: previousClusterVersion,
+        nonce: `nonce-${name}`,
+      },
       wallMicros: this.clock.wallMicros(),
     });
     node.host.create(init, () => {});
@@ -221,7 +229,14 @@ export class PlacementHarness extends VirtualCluster<string> {
     const wire = this.network.wire(`joiner-${name}-${this.boots++}`);
     const self = `x${this.random.hex(8)}`;
     const joins = new JoinExchange({ clusterName, self, wire, logger: silentLogger });
-    const request = { nonce, name, http: `${name}:7401`, labels: {}, version: "0.1.0", supports: 1 };
+    const request = {
+      nonce,
+      name,
+      http: `${name}:7401`,
+      labels: {},
+      version: "0.1.0",
+      supports: previousClusterVersion,
+    };
     requestToJoin({ joins, clock: this.clock }, request, 20_000, (result) => {
       joins.close();
       void wire.close();
@@ -257,7 +272,7 @@ export class PlacementHarness extends VirtualCluster<string> {
     const placement: Placement = new Placement({
       ...base,
       ...ownPartsOf(name, shards, routes),
-      clusterVersion: 1,
+      clusterVersion: previousClusterVersion,
       host: () => host,
       seeds: () => [...this.ids.values()].map(addressOf),
       events: {

@@ -15,7 +15,7 @@ export class SharedClientSession {
    * @param number - tells the sessions of one run apart
    * @param mayCoverAnyKeys - three of four writes then do
    */
-  constructor(number: 1 | 2, { mayCoverAnyKeys = false } = {}) {
+  constructor(number: 1 | 2, { mayCoverAnyKeys = false }: { readonly mayCoverAnyKeys?: boolean } = {}) {
     this.#mayCoverAnyKeys = mayCoverAnyKeys;
     this.#id = `00000000c11e000${number}`;
   }

@@ -73,7 +73,16 @@ describe.each([
     });
     const move = { from: 1, to: 3, bytes: 0 };
     const steps = [{ kind: "turn" }] as const;
-    f.apply({ name: "operation.begin", kind: "move_replica", group: 1, reason: "", steps, move, job: 1, task: 0 });
+    f.apply({
+      name: "operation.begin",
+      kind: "move_replica",
+      group: 1,
+      reason: "",
+      steps,
+      move,
+      job: 1,
+      task: 0,
+    });
     expect(f.state.jobs.get(1)?.tasks[0]?.to).toBe(isNew ? 3 : 2);
   });
 
