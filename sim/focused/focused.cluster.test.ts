@@ -6,6 +6,7 @@ import { withSessionsAcrossShards } from "../mutants/cross-shard-session-mutants
 import { describeFailure } from "../report.ts";
 import { runSeed } from "../run.ts";
 import { archive } from "./archive/mod.ts";
+import { barrier } from "./barrier.ts";
 import { damage } from "./damage.ts";
 import { deadShard } from "./dead-shard/mod.ts";
 import { lockDelay } from "./lock-delay.ts";
@@ -40,6 +41,9 @@ it("R104, R105, R117: a damaged node routes requests, and is rebuilt under load"
 
 it("R111: healthy shards serve every kind of call beside shards without a quorum", () =>
   expectExercised(deadShard, ["healthy: scan", "healthy: transaction"]));
+
+it("R141: an upgrade from too old a release proposes nothing early, and loses nothing", () =>
+  expectExercised(barrier, ["writes rejected behind the barrier", "parts that were prepared at the barrier"]));
 
 it("R62: a Consul lock can be acquired after its lock delay, and not before", () =>
   expectExercised(lockDelay, [

@@ -6,6 +6,7 @@ import type { Experiment } from "../mutants/hunt.ts";
 import { archiveClocks } from "./archive/clocks.ts";
 import { archive } from "./archive/mod.ts";
 import { archiveOutage } from "./archive/outage.ts";
+import { barrier } from "./barrier.ts";
 import { catchUp } from "./catch-up.ts";
 import { clocks } from "./clocks/mod.ts";
 import { damage } from "./damage.ts";
@@ -42,6 +43,7 @@ export const focuses: readonly Focus[] = [
   deadShard,
   emptyShards,
   clocks,
+  barrier,
 ];
 
 export const focusedExperiments: readonly Experiment[] = focuses.flatMap((focus) =>

@@ -148,6 +148,7 @@ const simulations = [
   ["convergence", "placement on modelled nodes", [sim, "--convergence"]],
   ["load", "placement on saturated nodes", [sim, "--convergence", "--load"]],
   ["recovery", "a recovery under transactions", [sim, "--focus", "recovery"]],
+  ["barrier", "an upgrade from too old a release", [sim, "--focus", "barrier"]],
   ["lock-delay", "Consul's lock delay", [sim, "--focus", "lock-delay"]],
   ["redis-watch", "Redis's WATCH", [sim, "--focus", "redis-watch"]],
   ["redis-scripts", "Redis's scripts", [sim, "--focus", "redis-scripts"]],
