@@ -1,4 +1,4 @@
-import { type ApiType, gates, hasFeature, progressEveryMs } from "#proto";
+import { type ApiType, progressEveryMs } from "#proto";
 import { basePath, durationOf } from "#proto/responses";
 import type { KeyspaceFacts } from "../archive/archive-index.ts";
 import type { Survey } from "../archive/index-changes.ts";
@@ -46,8 +46,7 @@ export function clusterSource(client: Cluster, intervalMs: number, omitsTokens =
   const open = (path: string, query: Query): Promise<Lines> =>
     client.open(streams++).lines({ method: "GET", path, query }, true);
   const list = (): Promise<readonly ApiType<"Keyspace">[]> => listKeyspaces(client.open());
-  const paceMs = paceMsOf(intervalMs);
-  let isPaced = false;
+  const pace = durationOf(paceMsOf(intervalMs));
   let known: Omit<Survey, "keyspaces"> | undefined;
   return {
     async survey() {
@@ -57,19 +56,13 @@ export function clusterSource(client: Cluster, intervalMs: number, omitsTokens =
         getCluster(client),
         known === undefined ? undefined : list(),
       ]);
-      const { cluster_id: cluster, version, keyspaces_created: lastKeyspace } = status;
-      if (cluster == null || version == null)
-        throw new BackupError("unavailable", "the cluster is still being bootstrapped");
-      if (!hasFeature(version, "commitTimes") || lastKeyspace === undefined) {
-        const what = `--follow needs cluster version ${gates.commitTimes}, but the cluster is at version ${version}`;
-        throw new ClusterError("failed", `${what}: upgrade every node and router first`, {
-          status: 400,
-        });
-      }
+      const { cluster_id: cluster, keyspaces_created: lastKeyspace } = status;
+      if (cluster === null) throw new BackupError("unavailable", "the cluster is still being bootstrapped");
+      if (lastKeyspace === undefined)
+        throw new ClusterError("failed", "the status lacks a field: is this a Kvorum node?", { status: 400 });
       const isCurrent = known?.cluster === cluster && known.lastKeyspace === lastKeyspace;
       const listed = isCurrent && early !== undefined ? early : await list();
       known = { cluster, lastKeyspace };
-      isPaced = hasFeature(version, "pacedFeeds");
       const keyspaces = listed.map(factsOf);
       const configuration = await configurations.read(status, listed);
       // The clocks of the responding node and of a shard's leader may be off in opposite directions (R25).
@@ -82,9 +75,8 @@ export function clusterSource(client: Cluster, intervalMs: number, omitsTokens =
       open(`${basePath(keyspace)}/watch`, {
         prefix: "",
         order: "commit",
-        // Without a pace the events do not precede the segments, so they must be more frequent.
-        progress: isHurried ? durationOf(isPaced ? paceMs : Math.ceil(intervalMs / 2)) : undefined,
-        pace: isPaced ? durationOf(paceMs) : undefined,
+        progress: isHurried ? pace : undefined,
+        pace,
         // A shard without any entry is at time 0, which the parameter cannot express.
         after: afterMicros ? String(afterMicros) : undefined,
       }),

@@ -1,4 +1,4 @@
-import { type ApiType, hasFeature } from "#proto";
+import type { ApiType } from "#proto";
 import { type Cluster, fetchOne } from "../base/cluster.ts";
 import { hasCode } from "../base/errors.ts";
 import type { Configuration, KeyspaceOptions } from "../format/configuration.ts";
@@ -6,7 +6,7 @@ import type { Configuration, KeyspaceOptions } from "../format/configuration.ts"
 export const hashesPath = "/v1/admin/hashes";
 
 /** Empty for a backup of one keyspace, which has no settings and no tokens. */
-type Status = Partial<Pick<ApiType<"Cluster">, "cluster_id" | "version" | "tokens_version" | "config">>;
+type Status = Partial<Pick<ApiType<"Cluster">, "cluster_id" | "tokens_version" | "config">>;
 
 export function optionsOf(keyspace: ApiType<"Keyspace">): KeyspaceOptions {
   const { name, tier = "warm", history_ms = 0, max_bytes = 0 } = keyspace;
@@ -29,7 +29,7 @@ export class ConfigurationReader {
    * @throws BackupError
    */
   async read(status: Status, listed: readonly ApiType<"Keyspace">[]): Promise<Configuration> {
-    const version = `${status.cluster_id} ${status.version} ${status.tokens_version}`;
+    const version = `${status.cluster_id} ${status.tokens_version}`;
     if (this.#known?.version !== version || (this.#known.tokens === "forbidden" && (await this.#hasRole())))
       this.#known = { version, tokens: await this.#tokens(status) };
     const { tokens } = this.#known;
@@ -40,10 +40,9 @@ export class ConfigurationReader {
     };
   }
 
-  async #tokens({ version, tokens_version }: Status): Promise<Configuration["tokens"] | "forbidden"> {
-    // A cluster below version 6 reports no version of its tokens, and can have none.
-    if ((tokens_version ?? 0) === 0) return [];
-    if (this.#omitsTokens || !hasFeature(version, "rebuild")) return undefined;
+  async #tokens({ tokens_version = 0 }: Status): Promise<Configuration["tokens"] | "forbidden"> {
+    if (tokens_version === 0) return [];
+    if (this.#omitsTokens) return undefined;
     try {
       return (await fetchOne<"TokenHashes">(this.#cluster, hashesPath)).tokens as Configuration["tokens"];
     } catch (error) {

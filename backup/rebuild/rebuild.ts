@@ -1,4 +1,4 @@
-import { type ApiType, gates, hasFeature } from "#proto";
+import type { ApiType } from "#proto";
 import { asDocument, basePath } from "#proto/responses";
 import { invariant } from "#runtime";
 import {
@@ -116,11 +116,7 @@ export class Rebuild {
   /** The checks that need no source, whose verification takes long. */
   async #checkCluster(): Promise<ApiType<"Cluster">> {
     const status = await this.#awaitCluster();
-    const { cluster: name, version, standby, closed, rebuild_source: earlier } = status;
-    if (!hasFeature(version, "rebuild")) {
-      const what = `a rebuild needs cluster version ${gates.rebuild}, but the cluster is at version ${version}`;
-      throw new BackupError("failed", `${what}: found it with this release`);
-    }
+    const { cluster: name, standby, closed, rebuild_source: earlier } = status;
     if (standby === true)
       throw new BackupError("failed", `cluster ${name} is a standby: promote it, or rebuild another one`);
     // Without admin access, the next request would only find the cluster closed.

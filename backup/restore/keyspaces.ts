@@ -32,8 +32,6 @@ export class KeyspaceRestorer {
   readonly #toSplit = new Set<string>();
   /** The keyspaces that had reached their size limit when they were inspected. */
   readonly #full = new Set<string>();
-  /** The cluster runs a release from before key history, which rejects the field `history_ms`. */
-  #predatesHistory = false;
 
   constructor(context: Environment, { into, omitsHistory = false }: RestoreOptions) {
     this.#context = context;
@@ -52,7 +50,6 @@ export class KeyspaceRestorer {
   async inspect(keyspaces: readonly SourceKeyspace[]): Promise<void> {
     const unseen = keyspaces.filter(({ name }) => !this.#states.has(this.#into ?? name));
     const existing = unseen.length === 0 ? [] : await listKeyspaces(this.#context.cluster.open());
-    this.#predatesHistory ||= existing.some(({ history_ms: ms }) => ms === undefined);
     for (const saved of unseen) {
       const name = this.#into ?? saved.name;
       const found = existing.find((one) => one.name === name);
@@ -117,7 +114,7 @@ export class KeyspaceRestorer {
     const { shape } = saved;
     const needsSplits = shape.partition === "range" && !saved.isEvenlySplit;
     // The history starts with the keyspace, because a repeated restore changes no keyspace that it finds.
-    const history = this.#predatesHistory ? {} : { history_ms: this.#omitsHistory ? 0 : saved.historyMs };
+    const history = { history_ms: this.#omitsHistory ? 0 : saved.historyMs };
     try {
       await sendOnce(this.#context.cluster, {
         method: "POST",

@@ -43,7 +43,7 @@ class ClientCaller extends CommandCaller {
   }
 }
 
-/** The client handles some failures by their code, as when an older server lacks a route. */
+/** The client handles some failures by their code, as when a proxy lacks a route. */
 function clientErrorOf({ method, path }: Request, error: RequestError): KvorumError {
   const { code = "unavailable", detail, status = 503, retryable = status >= 500 } = error.problem;
   const outcome = error.exitCode === exitCodes.unknown ? "unknown" : "not_applied";

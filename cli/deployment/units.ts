@@ -36,7 +36,6 @@ const clockWaitUptimeSecondsMax = 120;
 /** time-sync.target is reached at once, unless the administrator has enabled a service that delays it. */
 const waitForClock = `while [ "$$(cut -d . -f 1 /proc/uptime)" -lt ${clockWaitUptimeSecondsMax} ] && timedatectl show | grep -qx NTPSynchronized=no; do sleep 1; done`;
 
-/** It is a variable, because an earlier build would reject the flag. */
 const failOnPermanentError = `# The unit fails after an error that a restart would repeat, and restarts without a limit after any other.
 Environment=KVORUM_PERMANENT_EXIT_CODE=${permanentExitCode}
 RestartPreventExitStatus=${exitCodes.usage} ${permanentExitCode}`;

@@ -3,7 +3,7 @@ import { bytesText, show } from "./table.ts";
 
 type Node = ApiType<"Node">;
 
-/** The lines of `kvorum nodes show` that divide its bytes. A release up to 0.9.0 reports only their sum. */
+/** The lines of `kvorum nodes show` that divide its bytes. */
 export function dataFacts(node: Node): [string, unknown][] {
   const { bytes, history_bytes: historyBytes, history_budget_bytes: budgetBytes } = node;
   if (bytes == null || historyBytes == null) return [];

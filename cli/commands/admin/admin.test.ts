@@ -431,19 +431,4 @@ describe("nodes can-stop (R72)", () => {
     const outcome = await fixture.kvorum(["nodes", "can-stop", "n1", "--within", "1m"]);
     expect(outcome).toMatchObject({ code: 0, out: "n1 can be stopped: why\n" });
   });
-
-  it.each([
-    { name: "n1", nodes: 1, code: 0 },
-    { name: "n1", nodes: 0, code: 1 },
-    { name: "n9", nodes: 1, code: 3 },
-  ])(
-    "with an older server that can lose $nodes nodes, exits with $code for $name",
-    async ({ name, nodes, code }) => {
-      fixture.respond = ({ url }) => {
-        if (url.endsWith("/can-stop")) return problem(404, "no_such_route");
-        return url.endsWith("n9") ? problem(404, "not_found") : ok({ can_lose: { nodes, reason: "why" } });
-      };
-      expect((await fixture.kvorum(["nodes", "can-stop", name])).code).toBe(code);
-    },
-  );
 });

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { healthyCluster } from "../../testing/documents.ts";
-import { CliFixture, problem } from "../../testing/fixture.ts";
+import { CliFixture } from "../../testing/fixture.ts";
 
 const time = 1_772_366_400_000_000;
 const archive = {
@@ -80,9 +80,4 @@ it("archives changes nothing unless it knows which archive is meant, and its arc
   expect([codes, changes()]).toEqual([[2, 2, 3, 5], []]);
   expect(await codeOf("forget 5b1c9e0f7a2d4c6e8b3f1a0d9c7e5b42")).toBe(0);
   expect(changes()).toEqual(["DELETE /v1/admin/archives/5b1c9e0f7a2d"]);
-});
-
-it("archives names the version that an earlier release lacks", async () => {
-  fixture.respond = () => problem(404, "no_such_route");
-  expect((await fixture.kvorum(["archives"])).err).toContain("needs cluster version 7");
 });

@@ -1,9 +1,8 @@
-import { type ApiType, gates } from "#proto";
+import type { ApiType } from "#proto";
 import { formatTime } from "#proto/times";
 import { plural } from "#runtime";
 import { openAdmin } from "../../api/admin.ts";
 import { print, printList } from "../../api/documents.ts";
-import { RequestError } from "../../api/request.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import { json, wait } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
@@ -61,23 +60,9 @@ function detailsText(archive: Archive): string {
   return facts(lines.filter(([, text]) => text !== undefined));
 }
 
-/** @throws CommandError, also if the server is of a release without records of archives */
-async function fetchArchives(context: Context): Promise<readonly Archive[]> {
-  try {
-    return (await openAdmin(context).listArchives()) as readonly Archive[];
-  } catch (error) {
-    if (!(error instanceof RequestError) || error.problem.code !== "no_such_route") throw error;
-    const advice = "upgrade every node and router first";
-    throw new CommandError(
-      exitCodes.failed,
-      `a record of archives needs cluster version ${gates.archives}: ${advice}`,
-    );
-  }
-}
-
 /** @param given - the short or the whole id; empty for the only archive */
 async function findArchive(context: Context, given: string): Promise<Archive> {
-  const all = await fetchArchives(context);
+  const all = await openAdmin(context).listArchives();
   const ids = all.map(({ id }) => id).join(", ");
   if (given === "" && all.length > 1) throw new UsageError(`archives: name one of ${ids}`);
   const found = all.find(({ id }) => given === "" || given.startsWith(id));
@@ -90,7 +75,7 @@ async function findArchive(context: Context, given: string): Promise<Archive> {
 const list: Action = {
   flags: [],
   async run(context) {
-    const all = await fetchArchives(context);
+    const all = await openAdmin(context).listArchives();
     const none = "no archiver has reported: start one with kvorum backup DEST --follow\n";
     if (context.values.get(json, false)) return printList(context, [], all);
     context.io.out(all.map(detailsText).join("\n") || none);

@@ -9,7 +9,6 @@ import type { Finding } from "./doctor-placement.ts";
 const effects =
   "Until the time catches up, their revisions and commit times lie in the future: a read, undo or restore at a wall-clock time misses their later writes, and their key history is trimmed only by size. Name times by revision. Writes, TTLs and leases work";
 
-/** Nothing is reported for a cluster of an earlier release, which does not check. */
 export function shardClockFindings({ shard_clocks: clocks }: ApiType<"Cluster">): Finding[] {
   if (clocks === undefined) return [];
   const { checked, ahead, ahead_ms: aheadMs } = clocks;

@@ -1,5 +1,5 @@
 /** The checks of `kvorum doctor` that concern key history. @module */
-import { type ApiType, advisedHistoryDiskPercent, hasFeature } from "#proto";
+import { type ApiType, advisedHistoryDiskPercent } from "#proto";
 import { plural } from "#runtime";
 import type { Admin } from "../../api/admin.ts";
 import { durationText } from "../../output/plan.ts";
@@ -7,9 +7,7 @@ import { bytesText, show } from "../../output/table.ts";
 import type { Finding } from "./doctor-placement.ts";
 import { historyText } from "./keyspaces.ts";
 
-/** A release up to 0.9.0 reports no windows, and gets no verdict on them. */
 export async function historyFindings(admin: Admin, cluster: ApiType<"Cluster">): Promise<Finding[]> {
-  if (cluster.config?.["history_disk_percent"] === undefined) return [];
   const kept = (await admin.listKeyspaces()).filter(({ history_ms: keepMs = 0 }) => keepMs > 0);
   if (kept.length === 0) return [];
   const warnings = [...missingBudget(cluster), ...kept.flatMap(problemOf)];
@@ -20,11 +18,10 @@ export async function historyFindings(admin: Admin, cluster: ApiType<"Cluster">)
   return [{ check: "history", verdict: "ok", detail }];
 }
 
-function missingBudget({ config, version }: ApiType<"Cluster">): string[] {
+function missingBudget({ config }: ApiType<"Cluster">): string[] {
   if (config["history_disk_percent"] !== 0) return [];
-  const when = hasFeature(version, "historyBudget") ? "" : "upgrade every node, and ";
   return [
-    `it has no budget, and can fill the disks: ${when}run kvorum config set history_disk_percent=${advisedHistoryDiskPercent}`,
+    `it has no budget, and can fill the disks: run kvorum config set history_disk_percent=${advisedHistoryDiskPercent}`,
   ];
 }
 

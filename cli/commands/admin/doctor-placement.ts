@@ -16,7 +16,6 @@ const surplusShardsMin = 8;
 /** The fewest hosts that tolerate a failure, because the replicas of a shard never share one. */
 const hostsMin = 3;
 
-/** An earlier release reports none of these, and gets no verdict on them. */
 export function placementFindings(cluster: ApiType<"Cluster">): Finding[] {
   const findings: Finding[] = [];
   for (const [kind, { survives, reason } = {}] of Object.entries(cluster.survival ?? {})) {

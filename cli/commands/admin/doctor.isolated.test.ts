@@ -89,7 +89,7 @@ it("says why a new cluster on one host has no shards", async () => {
   ]);
 });
 
-it("warns of a missing archive, unless the cluster is too old to record one", async () => {
+it("warns of a missing archive", async () => {
   expect(await warningsOf({ cluster: { archives: [] } })).toEqual([
     expect.stringMatching(/^archive: none is recorded.*kvorum backup DEST --follow$/),
   ]);

@@ -153,7 +153,7 @@ function scrubHealth({ scrub }: ApiType<"Cluster">): Finding[] {
   return [{ check: "scrub", verdict, detail: scrubText(scrub) }];
 }
 
-/** A cluster below version 7 records no archives, and a standby follows that of its primary. */
+/** A standby needs none, because it follows the archive of its primary. */
 function missingArchive({ archives, standby }: ApiType<"Cluster">): Finding[] {
   if (archives?.length !== 0 || standby === true) return [];
   const detail =

@@ -67,10 +67,10 @@ it("R120: a purge names what still holds the values", async () => {
     { name: "n1", liveness: "up" },
     { name: "n2", liveness: "down" },
   ];
-  respondWith({ deleted: 1, cursor: null, version: 9, archives, items });
+  respondWith({ deleted: 1, cursor: null, archives, items });
   const { code, err } = await fixture.kvorum(["del", "k", "--purge"]);
   expect(code).toBe(0);
-  expect(err).toMatch(/below cluster version 10.*archive s3:\/\/all .*node n2, which is down.*backups/s);
+  expect(err).toMatch(/archive s3:\/\/all .*node n2, which is down.*backups/s);
   expect(err).not.toMatch(/other|n1/);
 
   fixture.respond = ({ method }) => (method === "GET" ? problem(403, "forbidden") : { body: "{}" });

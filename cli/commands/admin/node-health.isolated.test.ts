@@ -28,6 +28,7 @@ const linesOf = async (command: string): Promise<string[]> =>
 /** Each listing takes the next list, and the last one repeats. */
 function respondWith(cluster: object, ...lists: (readonly object[])[]): void {
   fixture.respond = ({ url }) => {
+    if (url === "/v1/admin/keyspaces") return { body: '{"items":[]}' };
     if (url !== "/v1/admin/nodes") return { body: JSON.stringify(cluster) };
     return { body: JSON.stringify({ items: lists.length > 1 ? lists.shift() : lists[0] }) };
   };
@@ -107,7 +108,8 @@ it("a slow node and saturated nodes are named with their cause and remedy (R39, 
 });
 
 it("both say so if the nodes cannot be listed", async () => {
-  fixture.respond = ({ url }) => (url.includes("nodes") ? problem(403, "forbidden") : { body: "{}" });
+  fixture.respond = ({ url }) =>
+    url.includes("nodes") ? problem(403, "forbidden") : { body: '{"items":[]}' };
   expect((await linesOf("status"))[0]).toMatch(/^not checked the state of each node is unknown: forbidden/);
   expect((await linesOf("doctor"))[0]).toMatch(/^warning nodes: the state of each node is unknown/);
 });

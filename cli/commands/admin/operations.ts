@@ -70,8 +70,7 @@ export const operations: Run = withActions("operations", [set.operationState], l
 
 /** `kvorum rebalance [--split] [--dry-run] [--plan ID]` */
 export const rebalance: Run = async (context) => {
-  // An earlier release rejects the field, so it is sent only on request.
-  const fields = { ...planFields(context), split: context.values.get(split, false) || undefined };
+  const fields = { ...planFields(context), split: context.values.get(split) };
   const plan = await openAdmin(context).rebalance(fields);
   const { steps, splits = [] } = plan;
   const isUneven = plan.needs_splits === true || (plan.empty_nodes ?? []).length > 0;

@@ -16,6 +16,7 @@ it("status and doctor show what the cluster survives, and why nodes are empty", 
   fixture.respond = () =>
     ok({
       ...healthyCluster,
+      items: [],
       placement: { warning: "too few voters" },
       survival: { host: { survives: null, reason: "no labels" }, zone: { survives: false, reason: "a" } },
       empty_nodes: [{ nodes: ["n4", "n5"], cause: "too_few_shards", reason: "one shard" }],

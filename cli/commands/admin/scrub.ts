@@ -1,8 +1,7 @@
-import { type ApiType, gates } from "#proto";
+import type { ApiType } from "#proto";
 import { plural } from "#runtime";
 import { openAdmin } from "../../api/admin.ts";
 import { print } from "../../api/documents.ts";
-import { RequestError } from "../../api/request.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import { wait } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
@@ -135,12 +134,4 @@ const cancel: Action = {
 const all: Action = { flags: [wait], run: start };
 
 /** `kvorum scrub [shard ID | show | cancel]`. Interrupting the command does not cancel the scrub. */
-export const scrub: Run = async (context) => {
-  try {
-    return await withActions("scrub", [wait], all, { shard: { ...all, names: "id" }, show, cancel })(context);
-  } catch (error) {
-    if (!(error instanceof RequestError) || error.problem.code !== "no_such_route") throw error;
-    const advice = "upgrade every node and router first";
-    throw new CommandError(exitCodes.failed, `a scrub needs cluster version ${gates.scrub}: ${advice}`);
-  }
-};
+export const scrub: Run = withActions("scrub", [wait], all, { shard: { ...all, names: "id" }, show, cancel });

@@ -87,14 +87,12 @@ function scrubFacts({ scrub, config }: ApiType<"Cluster">): [string, unknown][] 
   return [["scrub", scrubText(scrub) + (config?.["scrub_interval_ms"] === 0 ? "; turned off" : "")]];
 }
 
-/** A cluster below version 7 records no archives. */
 function archiveFacts(archives: readonly Archive[] | undefined): [string, unknown][] {
   if (archives === undefined) return [];
   if (archives.length === 0) return [["archive", "none is recorded"]];
   return archives.map((archive) => ["archive", archiveText(archive)]);
 }
 
-/** A cluster of an earlier release reports no tiers. */
 function tierFacts(tiers: ApiType<"Cluster">["tiers"]): [string, unknown][] {
   if (tiers === undefined) return [];
   const lines = (["hot", "warm", "cold"] as const).map((name): [string, unknown] => {

@@ -366,7 +366,12 @@ describe("kvorum restore", () => {
     const made = fixture.requests.find(
       ({ method, url }) => method === "POST" && url === "/v1/admin/keyspaces",
     );
-    expect(JSON.parse(made?.body ?? "")).toEqual({ name: "jobs", partition: "range", shards: 1 });
+    expect(JSON.parse(made?.body ?? "")).toEqual({
+      name: "jobs",
+      partition: "range",
+      shards: 1,
+      history_ms: 0,
+    });
     const [put] = fixture.requests.filter(({ url }) => url === "/v1/ks/jobs/batch").flatMap(putsOf);
     expect(Number.parseInt(put?.ttl ?? "", 10)).toBeGreaterThan(3_000_000);
   });
@@ -549,7 +554,9 @@ describe("kvorum restore", () => {
       expect(await fixture.kvorum(["restore", "-", ...flags], { input: withJobs })).toMatchObject({
         code: 0,
       });
-      expect(created()).toEqual([{ name: "jobs", partition: "hash", slots: 8, shards: 2, replicas: 5 }]);
+      expect(created()).toEqual([
+        { name: "jobs", partition: "hash", slots: 8, shards: 2, replicas: 5, history_ms: 0 },
+      ]);
     },
   );
 
@@ -598,7 +605,7 @@ describe("kvorum restore", () => {
       });
       fixture.respond = holding({});
       await fixture.kvorum(["restore", "-"], { input: whole(...parts) });
-      expect(created()).toEqual([{ name: "jobs", partition: "hash", slots, shards }]);
+      expect(created()).toEqual([{ name: "jobs", partition: "hash", slots, shards, history_ms: 0 }]);
     },
   );
 });

@@ -1,3 +1,4 @@
+import { type RecordedPage, recount } from "#client/shared";
 import type { ApiType } from "#proto";
 import { plural } from "#runtime";
 import { withAction } from "../../api/action.ts";
@@ -76,8 +77,8 @@ export class PrefixDelete {
     if (!this.#isInDoubt)
       return { deleted, isExact: true, isRecorded: deleted > 0 && since !== undefined, since, until };
     // The times of a lost page are not known, so only the action selects all deletes.
-    const recorded = action === undefined ? undefined : await this.#countRecorded(io.nowMs() - startMs);
-    const isExact = recorded !== undefined && recorded >= deleted;
+    const recorded = action === undefined ? -1 : await this.#countRecorded(io.nowMs() - startMs);
+    const isExact = recorded >= deleted;
     return {
       deleted: isExact ? recorded : deleted,
       isExact,
@@ -119,42 +120,29 @@ export class PrefixDelete {
     }
   }
 
-  /**
-   * Counts the action's deletes in the key history, which also has those of lost responses.
-   * @param tookMs - no delete precedes another by more, so a window that starts earlier has them all
-   * @returns undefined if the history cannot be read, or may have dropped some of them
-   */
-  async #countRecorded(tookMs: number): Promise<number | undefined> {
-    const { prefix, action } = this.#selection;
-    const path = pathOf(this.#context, "history");
-    const selection = { prefix, action, order: "key", values: "false", limit: String(changesMax) };
+  /** @returns the number of the action's deletes in the key history, or -1 if that cannot tell */
+  async #countRecorded(tookMs: number): Promise<number> {
     this.#progress.start("a response was lost; recounted");
-    let count = 0;
-    let latestMicros = 0;
-    /** The latest start of a window that may lack changes. */
-    let earliestMicros = Number.NEGATIVE_INFINITY;
-    let cursor: string | undefined;
     try {
-      do {
-        this.#checkInterrupt();
-        const query = { ...selection, cursor };
-        const { items, earliest, ...page } = asDocument(
-          await this.#pager.page((defaultTimeoutMs) =>
-            this.#api.json({ method: "GET", path, query, defaultTimeoutMs }),
-          ),
-        );
-        if (!Array.isArray(items)) return undefined;
-        if (page["complete"] !== true) earliestMicros = Math.max(earliestMicros, Number(earliest));
-        for (const item of items) latestMicros = Math.max(latestMicros, Number(asDocument(item)["time"]));
-        count += items.length;
-        this.#progress.advance(items.length);
-        cursor = typeof page["cursor"] === "string" ? page["cursor"] : undefined;
-      } while (cursor !== undefined);
-      return earliestMicros < latestMicros - tookMs * 1_000 ? count : undefined;
+      return await recount(tookMs, (cursor) => this.#readRecorded(cursor));
     } catch (error) {
-      if (error instanceof CommandError) return undefined;
+      if (error instanceof CommandError) return -1;
       throw error;
     }
+  }
+
+  async #readRecorded(cursor: string | undefined): Promise<RecordedPage> {
+    const { prefix, action } = this.#selection;
+    const path = pathOf(this.#context, "history");
+    const query = { prefix, action, order: "key", values: "false", limit: String(changesMax), cursor };
+    this.#checkInterrupt();
+    const page = await this.#pager.page((defaultTimeoutMs) =>
+      this.#api.json({ method: "GET", path, query, defaultTimeoutMs }),
+    );
+    const { items } = asDocument(page);
+    if (!Array.isArray(items)) throw new CommandError(exitCodes.failed, "the response has no list of items");
+    this.#progress.advance(items.length);
+    return page as RecordedPage;
   }
 
   #withCount(error: CommandError): CommandError {

@@ -1,6 +1,5 @@
 /** Names what still holds the values that `kvorum del --purge` has erased (R120). @module */
 
-import { type Feature, gates, hasFeature } from "#proto";
 import { openAdmin } from "../../api/admin.ts";
 import { keyspace } from "../../args/flags.ts";
 import type { Context } from "../../command.ts";
@@ -26,16 +25,8 @@ export async function printPurgeNotice(context: Context): Promise<void> {
 async function holdersInCluster(context: Context): Promise<string[]> {
   const admin = openAdmin(context);
   const name = context.values.get(keyspace, "default");
-  const [{ version, archives = [] }, nodes] = await Promise.all([admin.getCluster(), admin.listNodes()]);
-  const older = (copies: string, feature: Feature): string[] =>
-    hasFeature(version, feature)
-      ? []
-      : [
-          `${copies}, because a node is below cluster version ${gates[feature]}: upgrade it, and repeat the purge`,
-        ];
+  const [{ archives = [] }, nodes] = await Promise.all([admin.getCluster(), admin.listNodes()]);
   return [
-    ...older("watches and open snapshots", "purgedCopies"),
-    ...older("the retries of transactions that have read them", "lastingKeys"),
     ...archives
       .filter((archive) => (archive.keyspace ?? name) === name)
       .map(({ location = "" }) => `the archive ${plainText(location)} until it is pruned, and its standbys`),
