@@ -5,7 +5,7 @@
 
 export { possiblyOnlyKeyspace } from "./archive-scope.ts";
 export { SlotCandidates } from "./backup-slots.ts";
-export { unwrapIdentity } from "./identity.ts";
+export { charterOfBootstrap, unwrapIdentity } from "./identity.ts";
 export { hasMeaning } from "./meanings.ts";
 export { decodeLegacyApplied, decodeLegacyHardState } from "./raft-rows.ts";
 export { decodeLegacySessionRow } from "./session-rows.ts";

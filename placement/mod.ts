@@ -23,7 +23,7 @@ export {
   decodeCommand as decodePlacementCommand,
   encodeCommand as encodePlacementCommand,
 } from "./state/commands.ts";
-export { bootstrapReplica, founderReplica } from "./state/first-replica.ts";
+export { founderReplica } from "./state/first-replica.ts";
 export type { Counters } from "./state/records.ts";
 export {
   type PlacementRecovery,

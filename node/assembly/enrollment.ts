@@ -1,18 +1,12 @@
 import { type JoinOutcome, probeCluster, requestToJoin } from "#placement";
 import { type Address, addressOf, type Charter, coreLabel, type NodeId } from "#proto";
 import { type Cancel, invariant } from "#runtime";
-import { firstClusterId, JoinExchange } from "#transport";
+import { JoinExchange } from "#transport";
 import { ClusterClock } from "../clock/cluster-clock.ts";
 import { clusterIdOf } from "../founding/charter.ts";
 import { Founding } from "../founding/founding.ts";
-import {
-  type BootstrapSpec,
-  type Identity,
-  type Joining,
-  type Member,
-  writeIdentity,
-} from "../identity/identity.ts";
-import { type AssembleOptions, supportedVersionOf } from "./options.ts";
+import { type Identity, type Joining, type Member, writeIdentity } from "../identity/identity.ts";
+import { type AssembleOptions, type BootstrapSpec, supportedVersionOf } from "./options.ts";
 
 /** The ID of the node that bootstraps a cluster. */
 const firstNodeId: NodeId = 1;
@@ -38,7 +32,7 @@ function candidacyOf({ founding, labels }: AssembleOptions): AssembleOptions["fo
   return (labels[coreLabel] ?? "1") === "1" ? founding : undefined;
 }
 
-/** Gives an empty data directory its identity, by joining, bootstrapping or founding a cluster. */
+/** Gives an empty data directory its identity, by joining or founding a cluster. */
 export class Enrollment {
   readonly #options: AssembleOptions;
   readonly #stored: Joining | undefined;
@@ -106,16 +100,22 @@ export class Enrollment {
     logger.info({ cluster, why }, "waiting for the cluster");
   }
 
+  /** Founds a cluster of one founder, which needs no pledges, unless a cluster of its name responds (R30). */
   #bootstrap(spec: BootstrapSpec): void {
-    const { cluster, clock } = this.#options;
+    const { cluster, clock, name, http, labels, version } = this.#options;
+    const { nonce } = this.#base;
     this.#cancel = probeCluster({ joins: this.#joins, clock }, probeMs, (clusterId) => {
       if (clusterId !== undefined) {
         return this.#reject(
           `cluster ${cluster} already exists (${clusterId}): start this node without --bootstrap to join it`,
         );
       }
-      const id = { clusterId: firstClusterId(this.#base.nonce), nodeId: firstNodeId };
-      this.#become({ ...id, clusterVersion: supportedVersionOf(this.#options), bootstrap: spec }, []);
+      this.#becomeFounder({
+        secret: nonce,
+        wallMicros: clock.wallMicros(),
+        terms: { ...spec, expect: 1, version, supports: supportedVersionOf(this.#options) },
+        founders: [{ id: firstNodeId, name, nonce, http, labels }],
+      });
     });
   }
 

@@ -1,10 +1,4 @@
-import {
-  bootstrapReplica,
-  founderReplica,
-  joinAsRouter,
-  Placement,
-  type PlacementDependencies,
-} from "#placement";
+import { founderReplica, joinAsRouter, Placement, type PlacementDependencies } from "#placement";
 import {
   type Address,
   addressOf,
@@ -38,7 +32,7 @@ import { ClockSteps } from "../clock/steps.ts";
 import { PermanentError } from "../config/permanent-error.ts";
 import { awaitRelease, damagedText } from "../damage/release.ts";
 import { clusterIdOf } from "../founding/charter.ts";
-import { type BootstrapSpec, type Member, writeIdentity } from "../identity/identity.ts";
+import { type Member, writeIdentity } from "../identity/identity.ts";
 import { OtherClusters } from "../identity/other-clusters.ts";
 import type { NodeLineageCheck } from "../lineage/check.ts";
 import { CpuMeter } from "../load/cpu-meter.ts";
@@ -457,8 +451,7 @@ export class AssembledNode {
         services: this.services,
       });
     this.#findMembers();
-    if (this.#identity.bootstrap !== undefined) this.#createPlacement(this.#identity.bootstrap);
-    if (this.#identity.charter !== undefined) this.#createFoundersPlacement(this.#identity.charter);
+    if (this.#identity.charter !== undefined) this.#createPlacement(this.#identity.charter);
   }
 
   /** The internal keyspace is created on first use, so its id is known only once it appears in the routes. */
@@ -491,22 +484,11 @@ export class AssembledNode {
     });
   }
 
-  /** Does nothing on later starts, when the host finds the replica or its destruction record (R30). */
-  #createPlacement(spec: BootstrapSpec): void {
-    const { clusterId, cluster: clusterName, name, nonce } = this.#identity;
-    const { clock, http, labels, version } = this.#options;
-    const init = bootstrapReplica({
-      clusterId,
-      clusterName,
-      defaultKeyspace: spec,
-      node: { name, http, labels, version, supports: supportedVersionOf(this.#options), nonce },
-      wallMicros: clock.wallMicros(),
-    });
-    this.host.create(init, () => {});
-  }
-
-  /** As `#createPlacement`. After a recovery, the charter no longer describes the cluster. */
-  #createFoundersPlacement(charter: Charter): void {
+  /**
+   * Does nothing on later starts, when the host finds the replica or its destruction record (R30). After a
+   * recovery, the charter no longer describes the cluster.
+   */
+  #createPlacement(charter: Charter): void {
     const { clusterId, cluster: clusterName } = this.#identity;
     const init = founderReplica({ clusterId, clusterName }, charter, this.nodeId);
     if (init === undefined || clusterIdOf(charter) !== clusterId) return;

@@ -1,11 +1,13 @@
-import { type GroupId, type NodeId, supportedClusterVersion } from "#proto";
+import { type FoundingTerms, type GroupId, type NodeId, supportedClusterVersion } from "#proto";
 import type { HostLimits, HostTiming, MakeCore, StateMachine } from "#raft/host";
 import type { Clock, Logger, Random } from "#runtime";
 import type { Engine } from "#storage";
 import type { TransportLimits, Wire } from "#transport";
-import type { BootstrapSpec } from "../identity/identity.ts";
 import type { CpuSource } from "../load/cpu-source.ts";
 import type { DiskOptions } from "./disk-keeper.ts";
+
+/** The default keyspace and the first state of a new cluster. */
+export type BootstrapSpec = Omit<FoundingTerms, "expect" | "version" | "supports">;
 
 /** A node's identity and its injected dependencies. */
 export interface AssembleOptions {

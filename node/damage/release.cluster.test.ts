@@ -29,7 +29,7 @@ function fixture() {
     const batch = engine.batch();
     fill(batch);
     engine.write(batch, { sync: true }, () => {});
-    cluster.start("n1", { engine, bootstrap: identity.bootstrap! });
+    cluster.start("n1", { engine, bootstrap: identity.charter!.terms });
   };
   return { cluster, untilWhole, identity, parts, restartWith };
 }
@@ -77,7 +77,7 @@ it("R1, R105: the first node returns under its id, and a copy of its old store i
 
 it("R105: a leader's message creates no replica that the replaced store may have had", slow, () => {
   const { cluster, identity, restartWith } = fixture();
-  const { bootstrap: _, ...member } = identity;
+  const { charter: _, ...member } = identity;
   const resets = { count: 1, replicaIdMin: cluster.model!.state.counters.replica };
   cluster.crash("n1");
   restartWith((batch) => {

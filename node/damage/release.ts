@@ -74,7 +74,7 @@ function whyUnanswered(heard: boolean): string {
 /** A founder loses its charter, from which it would create its first replica of placement again (R64). */
 function putFirstRows(
   batch: Batch,
-  { bootstrap: _, charter: __, ...identity }: Member,
+  { charter: _, ...identity }: Member,
   { replicaIdMin, clusterVersion }: Extract<ReleaseOutcome, { kind: "released" }>,
 ): void {
   const count = (identity.resets?.count ?? 0) + 1;

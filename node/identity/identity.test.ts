@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { decode, encode, metaTags } from "#proto";
 import { MemoryDisk, openMemory } from "#storage/testing";
-import { type Member, readIdentity, writeIdentity } from "./identity.ts";
+import { decodeIdentity, encodeIdentity, type Member, readIdentity, writeIdentity } from "./identity.ts";
 
 const key = Uint8Array.of(metaTags.node);
 const member: Member = {
@@ -27,17 +27,15 @@ it("stores the identity row without a wrapper", () => {
   expect(decode(engine.get("meta", key)!)).toEqual(fields);
 });
 
-it("stores the bootstrap node's preference for history", () => {
-  const engine = openMemory(new MemoryDisk());
-  const bootstrap = {
-    shards: 1,
-    replicas: 1,
-    partition: "hash",
-    historyMs: 1_000,
-    prefersHistory: true,
-  } as const;
-  writeIdentity(engine, { ...member, bootstrap }, () => {});
-  expect(readIdentity(engine)).toEqual({ ...member, bootstrap });
+it("R11: reads the terms of --bootstrap as the charter of a sole founder, and stores that", () => {
+  // The row above, with the terms [1, 3, "range", 1000, false, true, true].
+  const stored = "99a66d656d626572a163a26e31a26162a2636401" + "970103a572616e6765cd03e8c2c3c3" + "05c0";
+  const identity = decodeIdentity(Buffer.from(stored, "hex"));
+  const layout = { shards: 1, replicas: 3, partition: "range", prefersRange: true };
+  const terms = { ...layout, expect: 1, supports: 5, historyMs: 1_000, prefersHistory: true };
+  const charter = { secret: "ab", terms, founders: [{ id: 1, name: "n1", nonce: "ab" }] };
+  expect(identity).toMatchObject({ ...member, charter });
+  expect(decodeIdentity(encodeIdentity(identity))).toEqual(identity);
 });
 
 it.each([

@@ -1,4 +1,4 @@
-import { unwrapIdentity } from "#legacy";
+import { charterOfBootstrap, unwrapIdentity } from "#legacy";
 import {
   type Charter,
   type ClusterId,
@@ -12,21 +12,6 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import type { Batch, Engine } from "#storage";
-
-/** The default keyspace and the first state of a new cluster. */
-export interface BootstrapSpec {
-  readonly shards: number;
-  readonly replicas: number;
-  readonly partition: "hash" | "range";
-  /** How long it keeps key history. Absent for none. */
-  readonly historyMs?: number;
-  /** The cluster starts closed to clients (R95). */
-  readonly isClosed?: true;
-  /** The layout is that of `--prefer-range`, which no flag has named (ADR 71). */
-  readonly prefersRange?: true;
-  /** New keyspaces inherit its key history (`--prefer-history`, ADR 71). */
-  readonly prefersHistory?: true;
-}
 
 /**
  * The identity of a data directory. The node ID is stored nowhere else, so a node that loses its disk becomes
@@ -53,8 +38,6 @@ export type Identity =
       readonly nonce: string;
       /** The highest cluster version that this node has seen. */
       readonly clusterVersion: number;
-      /** On the bootstrap node: the input for creating the first replica of placement. */
-      readonly bootstrap?: BootstrapSpec;
       /** On a founder: the input for creating its first replica of placement. */
       readonly charter?: Charter;
       /**
@@ -104,21 +87,12 @@ export function decodeIdentity(value: Uint8Array): Identity {
   }
   const clusterId = f.text();
   const nodeId = f.integer(1);
-  const bootstrap = f.optional((r) => {
-    const w = new FieldReader(r.any(), "default keyspace");
-    return {
-      shards: w.integer(1),
-      replicas: w.integer(1),
-      partition: w.choice(["hash", "range"] as const),
-      ...w.optional((last) => ({ historyMs: last.integer(1) })),
-      ...(w.any() === true ? ({ isClosed: true } as const) : {}),
-      ...(w.any() === true ? ({ prefersRange: true } as const) : {}),
-      ...(w.any() === true ? ({ prefersHistory: true } as const) : {}),
-    };
-  });
+  const bootstrap = f.optional((r) => r.any());
   const clusterVersion = f.optional((r) => r.integer(1)) ?? 1;
   const leftBehindBy = f.optional((r) => r.text());
-  const charter = f.optional((r) => decodeCharter(r.bytes()));
+  const stored = f.optional((r) => decodeCharter(r.bytes()));
+  const charter =
+    bootstrap === undefined ? stored : charterOfBootstrap(bootstrap, { ...base, clusterVersion });
   const resets = f.optional((r) => ({ count: r.integer(1), replicaIdMin: r.integer(1) }));
   return {
     kind,
@@ -126,7 +100,6 @@ export function decodeIdentity(value: Uint8Array): Identity {
     clusterId,
     nodeId,
     clusterVersion,
-    ...(bootstrap === undefined ? {} : { bootstrap }),
     ...(leftBehindBy === undefined ? {} : { leftBehindBy }),
     ...(charter === undefined ? {} : { charter }),
     ...(resets === undefined ? {} : { resets }),
@@ -147,9 +120,8 @@ export function putIdentity(batch: Batch, identity: Identity): void {
 export function encodeIdentity(identity: Identity): Uint8Array {
   const fields: unknown[] = [identity.kind, identity.cluster, identity.name, identity.nonce];
   if (identity.kind === "member") {
-    const { bootstrap } = identity;
-    fields.push(identity.clusterId, identity.nodeId);
-    fields.push(bootstrap === undefined ? null : specFields(bootstrap));
+    // The null is the place of the legacy terms of `--bootstrap`.
+    fields.push(identity.clusterId, identity.nodeId, null);
     fields.push(identity.clusterVersion, identity.leftBehindBy ?? null);
   } else {
     fields.push(identity.hasSeenCluster === true);
@@ -163,12 +135,4 @@ export function encodeIdentity(identity: Identity): Uint8Array {
   if (charter !== undefined) fields.push(encodeCharter(charter));
   if (resets !== undefined) fields.push(null, resets.count, resets.replicaIdMin);
   return encode(fields);
-}
-
-function specFields(spec: BootstrapSpec): readonly unknown[] {
-  const { shards, replicas, partition, historyMs, isClosed = false, prefersRange = false } = spec;
-  const fields = [shards, replicas, partition, historyMs ?? null, isClosed, prefersRange];
-  if (spec.prefersHistory === true) return [...fields, true];
-  if (isClosed || prefersRange) return fields;
-  return [shards, replicas, partition, ...(historyMs === undefined ? [] : [historyMs])];
 }

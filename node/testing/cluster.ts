@@ -3,7 +3,7 @@ import { VirtualCluster } from "#raft/host/testing";
 import { executeOps, type OpOutcome, type ReadOutcome } from "#router/routing";
 import { invariant, silentLogger } from "#runtime";
 import { MemoryDisk, openMemory } from "#storage/testing";
-import type { BootstrapSpec } from "../identity/identity.ts";
+import type { BootstrapSpec } from "../assembly/options.ts";
 import { type AssembledNode, type AssembleOptions, assembleNode } from "../mod.ts";
 
 export interface AdminResult {

@@ -2,8 +2,8 @@
 import { type CommitStep, emptyTxn, type TxnOp } from "#proto";
 import type { TxnIntent, TxnOutcome, TxnRequest } from "#router/routing";
 import { silentLogger } from "#runtime";
+import type { BootstrapSpec } from "../assembly/options.ts";
 import { type AssembledRouter, assembleRouter } from "../assembly/router.ts";
-import type { BootstrapSpec } from "../identity/identity.ts";
 import { TestCluster } from "./cluster.ts";
 
 export const bytes = (text: string): Buffer => Buffer.from(text);

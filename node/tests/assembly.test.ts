@@ -1,5 +1,8 @@
 import { describe, expect, it } from "vitest";
-import type { BootstrapSpec } from "../identity/identity.ts";
+import { encode, metaTags } from "#proto";
+import { MemoryDisk, openMemory } from "#storage/testing";
+import { firstClusterId } from "#transport";
+import type { BootstrapSpec } from "../assembly/options.ts";
 import { TestCluster } from "../testing/cluster.ts";
 
 const spec: BootstrapSpec = { shards: 16, replicas: 3, partition: "hash" };
@@ -27,6 +30,21 @@ describe("three assembled nodes", () => {
     cluster.start("n9", { bootstrap: spec });
     cluster.until("refusal", () => cluster.rejections.has("n9"));
     expect(cluster.rejections.get("n9")).toMatch(/already exists/);
+  });
+
+  it("R132: a node that stored the terms of --bootstrap and then stopped creates its cluster", () => {
+    const cluster = new TestCluster();
+    const nonce = "ab".repeat(16);
+    const row = ["member", "test", "n1", nonce, firstClusterId(nonce), 1, [2, 1, "hash"], 10, null];
+    cluster.disks.set("n1", new MemoryDisk());
+    const engine = openMemory(cluster.disk("n1"), { clock: cluster.clock });
+    const batch = engine.batch();
+    batch.put("meta", Uint8Array.of(metaTags.node), encode(row));
+    engine.write(batch, { sync: true }, () => {});
+    cluster.start("n1", { engine, labels: { zone: "a" } });
+    cluster.until("two healthy shards", () => cluster.isHealthy && cluster.model?.shards.size === 2);
+    expect(cluster.model?.nodes.get(1)?.row).toMatchObject({ http: "127.0.0.1:7401", labels: { zone: "a" } });
+    cluster.put("a");
   });
 
   it("a node with an emptied directory under its old name is rejected (R1)", () => {

@@ -1,7 +1,7 @@
 // @module-tag slow
 import { describe, expect, it, vi } from "vitest";
 import { defaultLimits, defaultTiming } from "#raft/host";
-import type { BootstrapSpec } from "../identity/identity.ts";
+import type { BootstrapSpec } from "../assembly/options.ts";
 import { TestCluster } from "../testing/cluster.ts";
 
 const spec: BootstrapSpec = { shards: 16, replicas: 3, partition: "hash" };

@@ -12,48 +12,13 @@ import {
   type ReplicaDescriptor,
 } from "#proto";
 import type { ReplicaInit } from "#raft/host";
-import { invariant } from "#runtime";
 import { firstIndex, firstTerm } from "./machine.ts";
-import type { KeyspaceSpec } from "./records.ts";
 import { emptyState, ownDescriptor } from "./state.ts";
 import { Tables } from "./tables.ts";
-
-export interface BootstrapNode {
-  readonly name: string;
-  readonly http: string;
-  readonly labels: Readonly<Record<string, string>>;
-  readonly version: string;
-  /** The highest cluster version that its build supports. The new cluster starts at this version. */
-  readonly supports: number;
-  readonly nonce: string;
-}
 
 interface ClusterNames {
   readonly clusterId: string;
   readonly clusterName: string;
-}
-
-export const bootstrapNodeId: NodeId = 1;
-
-/** The first replica of group 0 for `--bootstrap`. The node is node 1, replica 1 and the only voter. */
-export function bootstrapReplica(
-  options: ClusterNames & {
-    readonly defaultKeyspace: KeyspaceSpec &
-      Pick<Charter["terms"], "historyMs" | "isClosed" | "prefersRange" | "prefersHistory">;
-    readonly node: BootstrapNode;
-    readonly wallMicros: number;
-  },
-): ReplicaInit {
-  const { version, supports, ...node } = options.node;
-  const charter: Charter = {
-    secret: node.nonce,
-    wallMicros: options.wallMicros,
-    terms: { expect: 1, ...options.defaultKeyspace, version, supports },
-    founders: [{ ...node, id: bootstrapNodeId }],
-  };
-  const init = founderReplica(options, charter, bootstrapNodeId);
-  invariant(init !== undefined, "a sole founder is a voter");
-  return init;
 }
 
 /**

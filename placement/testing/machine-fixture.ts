@@ -4,10 +4,10 @@ import { VirtualClock } from "#runtime";
 import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { type Command, type CommandResult, encodeCommand } from "../state/commands.ts";
-import { bootstrapReplica } from "../state/first-replica.ts";
 import { PlacementMachine } from "../state/machine.ts";
 import type { KeyspaceSpec } from "../state/records.ts";
 import { placementRange } from "../state/tables.ts";
+import { bootstrapReplica } from "./sole-founder.ts";
 
 const nothing = (): void => {};
 
