@@ -9,4 +9,5 @@ export { charterOfBootstrap, unwrapIdentity } from "./identity.ts";
 export { hasMeaning } from "./meanings.ts";
 export { decodeLegacyApplied, decodeLegacyHardState } from "./raft-rows.ts";
 export { decodeLegacySessionRow } from "./session-rows.ts";
+export { decodeLegacyCommand, isLegacyCommand } from "./shard-command.ts";
 export { decodeLegacyEntry, legacyEntryFormat } from "./shard-entry.ts";

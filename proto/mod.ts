@@ -61,6 +61,7 @@ export {
   dataKey,
   decodeKey,
   defaultSlots,
+  encodedKeyBytesMax,
   encodedKeyOf,
   encodeKey,
   escapeKey,
@@ -150,6 +151,7 @@ export {
   commandVersion,
   commandWindow,
   type DecodedWrite,
+  decodeCommand,
   decodeWrite,
   encodeCommand,
   hasAttribution,
@@ -158,6 +160,7 @@ export {
   isPut,
   type KvCommand,
   type KvOperation,
+  keyspaceMax,
   operationTags,
   type PlainOperation,
   precedesPurge,
@@ -198,7 +201,7 @@ export {
   type Vote,
 } from "./log/commit-step.ts";
 export { compareHolds } from "./log/compare.ts";
-export { type Condition, conditionRevisionsMax } from "./log/condition.ts";
+export { type Condition, conditionRevisionsMax, optionalCondition } from "./log/condition.ts";
 export {
   type CutCommand,
   type CutLabel,
@@ -323,9 +326,7 @@ export {
   type TxnResolver,
 } from "./log/settle.ts";
 export {
-  checkedCommand,
   commandTag,
-  decodeCommand,
   decodeNoop,
   encodeNoop,
   internalTagMin,

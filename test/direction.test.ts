@@ -114,6 +114,7 @@ const legacyCallers = [
   "raft/host/log/rows.ts",
   "shard/dedup/sessions/sessions.ts",
   "node/identity/identity.ts",
+  "shard/apply/command-table.ts",
   "shard/apply/entry.ts",
 ];
 /** These may import `#client/shared`, although they may not import the client. */

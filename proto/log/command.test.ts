@@ -6,13 +6,14 @@ import {
   commandKeyspace,
   commandValueBytes,
   commandVersion,
+  decodeCommand,
   decodeWrite,
   encodeCommand,
   type KvCommand,
   type KvOperation,
 } from "./command.ts";
 import type { Condition } from "./condition.ts";
-import { commandTag, decodeCommand, encodeNoop } from "./shard-command.ts";
+import { commandTag, encodeNoop } from "./shard-command.ts";
 
 const natural = fc.maxSafeNat();
 const side = fc.option(fc.oneof(fc.constant("any" as const), fc.array(natural, { maxLength: 4 })));
@@ -54,7 +55,7 @@ const value = Buffer.from("v");
 const put = { kind: "put", value, contentType: "text/plain" } as const;
 
 /** The bytes in existing logs. Changing any of them requires a new format (R11). */
-const samples: readonly { fixed: string; messagePack: string; operation: KvOperation }[] = [
+const samples: readonly { fixed: string; operation: KvOperation }[] = [
   {
     operation: { ...put, condition: { match: [1, 2 ** 40], noneMatch: "any" } },
     fixed:
@@ -62,34 +63,28 @@ const samples: readonly { fixed: string; messagePack: string; operation: KvOpera
       "00000000000000a1010000000000000009000000000000000200000000000100000000006b" +
       "0200ffff01000000000000000000000000010000" +
       "0a746578742f706c61696e76",
-    messagePack:
-      "9b01b0303030303030303030303030303061310201090101c4016bc40176aa746578742f706c61696e929201cf0000010000000000a3616e79",
   },
   {
     operation: { ...put, contentType: "" },
     fixed: "010001000100000000000000000000a1010000000000000009000000000000000200000000000100000000006b0076",
-    messagePack: "9b01b0303030303030303030303030303061310201090101c4016bc40176a0c0",
   },
   {
     operation: { kind: "delete" },
     fixed: "020001000100000000000000000000a1010000000000000009000000000000000200000000000100000000006b",
-    messagePack: "9902b0303030303030303030303030303061310201090101c4016bc0",
   },
   {
     operation: { kind: "delete", condition: { noneMatch: [7] } },
     fixed:
       "020101000100000000000000000000a1010000000000000009000000000000000200000000000100000000006b" +
       "feff01000700000000000000",
-    messagePack: "9902b0303030303030303030303030303061310201090101c4016b92c09107",
   },
 ];
 
 describe("the bytes of a command", () => {
-  it.each(samples)("$operation.kind: written as recorded, both forms read", (sample) => {
+  it.each(samples)("$operation.kind: written as recorded, and read back", (sample) => {
     const whole = { ...fine, operation: sample.operation };
     expect(Buffer.from(encodeCommand(whole)).toString("hex")).toBe(sample.fixed);
-    for (const hex of [sample.fixed, sample.messagePack])
-      expect(encodeCommand(decodeCommand(Buffer.from(hex, "hex")))).toEqual(encodeCommand(whole));
+    expect(encodeCommand(decodeCommand(Buffer.from(sample.fixed, "hex")))).toEqual(encodeCommand(whole));
   });
 
   it("a command round-trips, and the field accessors agree", () => {
@@ -183,7 +178,6 @@ describe("a command that apply could not handle is rejected (R12)", () => {
         const bytes = encodeCommand(c);
         bytes[position % bytes.length] = byte;
         readsOrRefuses(bytes);
-        if ((bytes[0] ?? 0) >= 0x90) return;
         let read: KvCommand;
         try {
           read = decodeCommand(bytes);
@@ -194,30 +188,5 @@ describe("a command that apply could not handle is rejected (R12)", () => {
       }),
       { numRuns: 2000 },
     );
-  });
-});
-
-describe("the legacy MessagePack format", () => {
-  const old = (index: number, field: unknown): Uint8Array => {
-    const fields: unknown[] = [1, attempt.session, 2, 1, 9, 1, 1, Buffer.from("k"), value, "", [[1], null]];
-    return encode(fields.with(index, field));
-  };
-
-  it.each([
-    { name: "a session in capitals", bytes: old(1, "00000000000000A1") },
-    { name: "a sequence of seven bytes", bytes: old(2, 2 ** 48) },
-    { name: "a negative sequence", bytes: old(2, -1) },
-    { name: "a sequence below the lowest pending one", bytes: old(3, 3) },
-    { name: "a deadline with a fraction", bytes: old(4, 1.5) },
-    { name: "a keyspace beyond four bytes", bytes: old(6, 2 ** 32) },
-    { name: "an empty key", bytes: old(7, new Uint8Array()) },
-    { name: "a value that is text", bytes: old(8, "v") },
-    { name: "a content type of 129 bytes", bytes: old(9, "x".repeat(129)) },
-    { name: "a condition that is not a list", bytes: old(10, 5) },
-    { name: "a condition on a fraction", bytes: old(10, [[0.5], null]) },
-    { name: "a truncated command", bytes: old(1, attempt.session).subarray(0, 20) },
-  ])("rejects $name", ({ bytes }) => {
-    expect(commandTag(bytes)).toBe(1);
-    expect(() => decodeCommand(bytes)).toThrow(ProtocolError);
   });
 });

@@ -318,7 +318,7 @@ export function decodeWrite(bytes: Uint8Array): DecodedWrite {
 }
 
 /** @throws ProtocolError; key and value are views into `bytes` */
-export function readCommand(bytes: Uint8Array): KvCommand {
+export function decodeCommand(bytes: Uint8Array): KvCommand {
   const write = decodeWrite(bytes);
   return {
     attempt: commandAttempt(bytes),

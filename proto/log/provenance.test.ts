@@ -5,11 +5,11 @@ import { timeMicrosMax } from "../times.ts";
 import {
   commandAttribution,
   commandFingerprint,
+  decodeCommand,
   decodeWrite,
   encodeCommand,
   type KvCommand,
   type KvOperation,
-  readCommand,
 } from "./command.ts";
 import { type CommitResponse, decodeCommitResponse, encodeCommitResponse } from "./commit-response.ts";
 import { type CommitStep, decodeCommitStep, encodeCommitStep } from "./commit-step.ts";
@@ -133,7 +133,7 @@ describe("a write with an attribution", () => {
     const command = commandOf({ ...operation, attribution });
     const bytes = new Uint8Array(encodeCommand(command));
     const plain = encodeCommand(commandOf(operation));
-    expect(readCommand(bytes)).toEqual(command);
+    expect(decodeCommand(bytes)).toEqual(command);
     expect(commandFingerprint(decodeWrite(bytes))).toEqual(commandFingerprint(decodeWrite(plain)));
     expect(commandAttribution(plain)).toEqual({ by: "", action: "" });
   });

@@ -1,6 +1,4 @@
-import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
-import { type DecodedWrite, decodeWrite, encodeCommand, type KvCommand, readCommand } from "./command.ts";
-import { readLegacyCommand } from "./legacy-command.ts";
+import { encode, FieldReader } from "../codec/msgpack.ts";
 import { readTimeMicros } from "./provenance.ts";
 
 /**
@@ -37,27 +35,4 @@ export function decodeNoop(bytes: Uint8Array): number | undefined {
   const f = FieldReader.of(bytes, "no-op");
   f.choice([noopTag]);
   return f.optional(readTimeMicros);
-}
-
-/**
- * Validates a router's command and returns it in the fixed layout, converting the legacy format if necessary.
- * @throws ProtocolError if the command must not be applied (R11, R12)
- */
-export function checkedCommand(bytes: Uint8Array): DecodedWrite {
-  if ((bytes[0] ?? 0) < arrayMin) return decodeWrite(bytes);
-  // The legacy format has only puts and deletes.
-  return { command: encodeCommand(decodeCommand(bytes)), txn: undefined, step: undefined };
-}
-
-/**
- * Decodes a router's command in either format. Binary fields are views into `bytes`.
- * @throws ProtocolError if the command is malformed or internal
- */
-export function decodeCommand(bytes: Uint8Array): KvCommand {
-  if ((bytes[0] ?? 0) < arrayMin) return readCommand(bytes);
-  const f = FieldReader.of(bytes, "command");
-  const tag = f.integer(1);
-  const command = readLegacyCommand(tag, f);
-  if (command === undefined) throw new ProtocolError(`command: a router may not propose operation ${tag}`);
-  return command;
 }

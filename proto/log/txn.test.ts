@@ -5,12 +5,12 @@ import {
   commandId,
   commandTxn,
   commandValueBytes,
+  decodeCommand,
   decodeWrite,
   encodeCommand,
   type KvCommand,
 } from "./command.ts";
 import { batchIdempotencyKey, isIdempotencyKey } from "./idempotency.ts";
-import { decodeCommand } from "./shard-command.ts";
 import {
   addsData,
   carriedBytes,

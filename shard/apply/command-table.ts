@@ -1,5 +1,5 @@
+import { decodeLegacyCommand, isLegacyCommand } from "#legacy";
 import {
-  checkedCommand,
   commandKey,
   cutTag,
   type DecodedWrite,
@@ -19,6 +19,7 @@ import {
   decodeWatermark,
   decodeWrite,
   type ExpireCommand,
+  encodeCommand,
   expireTag,
   type HistoryLimits,
   historyLimitsTag,
@@ -62,8 +63,17 @@ import { applyWrite } from "./write.ts";
 /** Merge steps are proposed by the shard's leader at placement's request. */
 const mergeStep = { read: decodeMergeStep, apply: applyMergeStep } satisfies Partial<LogCommand<MergeStep>>;
 
+/**
+ * Validates a put or delete, and returns it in the fixed layout.
+ * @throws ProtocolError if the command must not be applied (R11, R12)
+ */
+function readCompactWrite(bytes: Uint8Array): DecodedWrite {
+  if (!isLegacyCommand(bytes)) return decodeWrite(bytes);
+  return { command: encodeCommand(decodeLegacyCommand(bytes)), txn: undefined, step: undefined };
+}
+
 const compactWrite = {
-  read: checkedCommand,
+  read: readCompactWrite,
   prefetch: prefetchCompact,
   writtenKeys: ({ command }) => [commandKey(command)],
   apply: applyWrite,
@@ -113,7 +123,7 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: operationTags.slice,
     name: "delete slice",
-    read: checkedCommand,
+    read: decodeWrite,
     prefetch: prefetchDeleteSlice,
     apply: applyWrite,
   },

@@ -11,6 +11,7 @@ import {
   firstLogTerm,
   inRange,
   type KvCommand,
+  ProtocolError,
   revisionOfRow,
   type ShardDescriptor,
   type SplitCommand,
@@ -120,7 +121,7 @@ describe("a split", () => {
   });
 
   it("cannot be proposed by a router", () => {
-    expect(() => decodeCommand(encodeSplit(threeWays))).toThrow("may not propose");
+    expect(() => decodeCommand(encodeSplit(threeWays))).toThrow(ProtocolError);
     expect(decodeSplit(encodeSplit(threeWays))).toEqual(threeWays);
   });
 

@@ -1,24 +1,37 @@
-import { type FieldReader, ProtocolError } from "../codec/msgpack.ts";
-import { encodedKeyBytesMax } from "../keys/keys.ts";
-import { contentTypeBytesMax } from "../keys/value-row.ts";
+/**
+ * A router's put or delete of cluster version 1, as a MessagePack array.
+ * @module
+ */
 import {
   type Attempt,
+  contentTypeBytesMax,
+  encodedKeyBytesMax,
+  FieldReader,
   type KvCommand,
   type KvOperation,
   keyspaceMax,
   operationTags,
+  optionalCondition,
+  ProtocolError,
   sequenceMax,
-} from "./command.ts";
-import { optionalCondition } from "./condition.ts";
+} from "#proto";
+
+/** The first byte of a MessagePack array is at least this. Tags of the fixed layout are lower. */
+const arrayMin = 0x90;
+
+export function isLegacyCommand(bytes: Uint8Array): boolean {
+  return (bytes[0] ?? 0) >= arrayMin;
+}
 
 /**
- * Reads the fields after the tag of a command in the legacy MessagePack format. Old logs contain it, but no
- * build writes it any more. Never make it stricter (R11).
- * @returns undefined if the tag is not that of a router's command
- * @throws ProtocolError
+ * Binary fields of the result are views into `bytes`.
+ * @throws ProtocolError if the command is malformed, or neither a put nor a delete
  */
-export function readLegacyCommand(tag: number, f: FieldReader): KvCommand | undefined {
-  if (tag !== operationTags.put && tag !== operationTags.delete) return undefined;
+export function decodeLegacyCommand(bytes: Uint8Array): KvCommand {
+  const f = FieldReader.of(bytes, "command");
+  const tag = f.integer(1);
+  if (tag !== operationTags.put && tag !== operationTags.delete)
+    throw new ProtocolError(`command: a router may not propose operation ${tag}`);
   const attempt = readAttempt(f);
   const version = f.integer();
   const keyspace = f.integer(1);
