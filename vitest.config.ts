@@ -10,7 +10,7 @@ const pathOf = (path: string): string => fileURLToPath(new URL(path, import.meta
 
 /** Imports of the package by its name resolve to the sources, like those by relative path. */
 const alias = [
-  { find: /^kvorum$/, replacement: pathOf("client/mod.ts") },
+  { find: /^kvorum$/, replacement: pathOf("client/node.ts") },
   { find: /^kvorum\/testing$/, replacement: pathOf("sim/kit/mod.ts") },
   { find: /^kvorum\/(?=keyv|opentelemetry|unstorage|express)/, replacement: pathOf("adapters/") },
 ];

@@ -1,4 +1,6 @@
 // @module-tag slow
+import { once } from "node:events";
+import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { promisify } from "node:util";
 import express, { type Express } from "express";
@@ -13,7 +15,7 @@ import { KeyvKvorum } from "kvorum/keyv";
 import { startTestCluster, type TestCluster } from "kvorum/testing";
 import kvorumDriver from "kvorum/unstorage";
 import { createStorage } from "unstorage";
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
 let cluster: TestCluster;
 let kv: Kvorum;
@@ -56,9 +58,10 @@ async function serve(app: Express): Promise<Ask> {
 it("an adapter takes a client or addresses instead of options", async () => {
   await new KeyvKvorum(kv).set("a", "1");
   expect(await keysThere()).toEqual(["keyv/a"]);
-  const fetched = vi.spyOn(globalThis, "fetch").mockImplementation(cluster.fetch);
-  onTestFinished(() => fetched.mockRestore());
-  const urls = cluster.nodes.map(({ url }) => url);
+  const server = createServer((_, response) => response.setHeader("content-type", "text/plain").end("1"));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => server.close().closeAllConnections());
+  const urls = ["", "/other"].map((path) => `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`);
   for (const argument of [urls, urls.join(), { url: urls[0] }]) {
     expect(await new KeyvKvorum(argument).get("a")).toBe("1");
   }

@@ -14,7 +14,7 @@ import {
   overFetch,
 } from "./requests/transport/defaults.ts";
 import { readVariable } from "./requests/transport/environment.ts";
-import { cheapest } from "./requests/transport/platform.ts";
+import type { HttpFetch } from "./requests/transport/http.ts";
 
 const timeoutMsDefault = 10_000;
 
@@ -50,8 +50,8 @@ export interface KvorumOptions {
    */
   readonly discovery?: boolean | undefined;
   /**
-   * Replaces the built-in transport. In Node and Bun that is sockets and `node:http`; it is the global
-   * `fetch` elsewhere, or if the program has replaced or configured that.
+   * Replaces the built-in transport, which is undici's global dispatcher in Node, and the global `fetch`
+   * elsewhere.
    */
   readonly fetch?: Fetch | undefined;
   /** Traces calls, transactions and jobs: `openTelemetry()` of `kvorum/opentelemetry`. */
@@ -122,6 +122,16 @@ export function optionsOf(argument: Addresses | KvorumOptions, surplus: unknown)
   return { ...options, seams: { ...options.seams, warn } };
 }
 
+/** Returns the transport of a client that has no option `fetch`. */
+type TransportFactory = (batching: boolean, nowMs: Seams["nowMs"]) => HttpFetch;
+
+let builtInTransport: TransportFactory = () => defaultFetch;
+
+/** Only `node.ts` calls this, while it loads. No other entry point may import undici. */
+export function setBuiltInTransport(factory: TransportFactory): void {
+  builtInTransport = factory;
+}
+
 export function callerFor({
   url,
   urls = url ?? defaultUrls(),
@@ -137,7 +147,7 @@ export function callerFor({
     timeoutMs: options.timeout === undefined ? timeoutMsDefault : msOf(options.timeout),
     retry: options.retry ?? true,
     seams,
-    fetch: custom === undefined ? cheapest(defaultFetch, batching, seams.nowMs) : overFetch(custom),
+    fetch: custom === undefined ? builtInTransport(batching, seams.nowMs) : overFetch(custom),
     batching,
     leaderRouting: options.leaderRouting ?? true,
     discovery: options.discovery ?? false,

@@ -1,6 +1,6 @@
 /**
  * What the adapters, the dashboard and the command use of the client besides its public names. This entry
- * point loads the whole client.
+ * point loads the whole client, except undici. The command therefore takes some public names from here too.
  * @module
  */
 export {
@@ -16,7 +16,7 @@ export {
   type Warn,
   warnings,
 } from "./arguments/check.ts";
-export { badParameter, throwAfterPart } from "./base/errors.ts";
+export { badParameter, KvorumError, throwAfterPart } from "./base/errors.ts";
 export { clientOver, lockWithGrace } from "./kvorum.ts";
 export {
   checkIds,
@@ -30,4 +30,4 @@ export { Caller, type CallerOptions, type Failure, type Query, type Request } fr
 export { type ChangePart, partsHeaders, takeChanges } from "./requests/change-parts.ts";
 export { defaultFetch, defaultSeams, defaultWarn } from "./requests/transport/defaults.ts";
 export { escapeKey, fromJson, isWellFormed, textOf, toJson, utf8Of } from "./values/bytes.ts";
-export { anyValue, contentTypeOf } from "./values/codec.ts";
+export { anyValue, bytes, contentTypeOf } from "./values/codec.ts";

@@ -1,6 +1,6 @@
 /**
- * The Kvorum client for Node and browsers: `import { Kvorum } from "kvorum"`. It calls the HTTP API, and has
- * no dependencies. In Node and Bun it normally uses its own connections, and elsewhere `fetch`.
+ * The Kvorum client for Node and browsers: `import { Kvorum } from "kvorum"`. It calls the HTTP API through
+ * undici in Node, and through `fetch` elsewhere.
  * @module
  */
 

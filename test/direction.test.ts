@@ -39,7 +39,7 @@ const modules: Readonly<Record<string, Module>> = {
     imports: ["router/routing", "router/http", "transport"],
     packages: ["fastify", "lua-redis-wasm"],
   },
-  client: { imports: [] },
+  client: { imports: [], packages: ["undici"] },
   adapters: {
     imports: ["client"],
     packages: [
@@ -82,7 +82,6 @@ const modules: Readonly<Record<string, Module>> = {
     imports: [...product, "client", "node", "backup", "sim"],
     packages: [
       "@opentelemetry/api",
-      "@opentelemetry/instrumentation-http",
       "@opentelemetry/sdk-trace-node",
       "ajv",
       "connect-redis",
@@ -139,7 +138,7 @@ const real: readonly RegExp[] = [
   /^storage\/(assembly\/salvage|offline\/(journal-rows|locks|read-file|shadow)|testing\/stopped-files)\.ts$/,
   /^storage\/(journal\/node-files|testing\/flip-bit)\.ts$/,
   /^adapters\/(unstorage|express-session|opentelemetry)\.ts$/,
-  /^client\/(base\/sharing|requests\/transport\/(defaults|environment|(deno|node|socket)-fetch|watch-channel|platform)|testing\/fixture)\.ts$/,
+  /^client\/(base\/sharing|requests\/transport\/(defaults|environment|dispatch|idle-connections|watch-channel|platform)|testing\/fixture)\.ts$/,
   /^sim\/(main|cli)[^/]*\.ts$/,
   /^sim\/(kit\/real-world|focused\/lua-code)\.ts$/,
   /^(web|test|bench)\//,
@@ -264,10 +263,10 @@ describe("the direction of imports", () => {
   });
 
   it("each import alias of package.json names a source file and its build", () => {
-    const names: Record<string, { source: string; default: string }> = JSON.parse(
+    const names: Record<string, { source: string; default: string; node?: string }> = JSON.parse(
       read("package.json"),
     ).imports;
-    for (const [name, { source, default: built }] of Object.entries(names)) {
+    for (const [name, { source, default: code, node: built = code }] of Object.entries(names)) {
       expect(built, name).toBe(source.replace("./", "./dist/").replace(/\.ts$/, ".js"));
       expect(existsSync(join(root, source)), source).toBe(true);
     }

@@ -1,8 +1,7 @@
 // @module-tag slow
-/** `kvorum/opentelemetry` with the real SDK and the real HTTP instrumentation (ADR 81). */
-import { createRequire } from "node:module";
+/** `kvorum/opentelemetry` with the real SDK and an instrumentation of undici (ADR 81). */
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { context, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
-import { HttpInstrumentation } from "@opentelemetry/instrumentation-http";
 import {
   AlwaysOffSampler,
   InMemorySpanExporter,
@@ -62,7 +61,12 @@ function inSpan<T>(name: string, work: () => Promise<T>): Promise<T> {
 describe("over HTTP", () => {
   const cluster = new ServedCluster("range");
   const slowLines: { readonly traceparent?: string }[] = [];
-  const instrumentation = new HttpInstrumentation({ disableIncomingRequestInstrumentation: true });
+  /** Starts a span for each request, on the channel that OpenTelemetry's instrumentation of undici uses. */
+  const instrument = (message: unknown): void => {
+    const { method, path } = (message as { request: { method: string; path: string } }).request;
+    const options = { kind: SpanKind.CLIENT, attributes: { "url.path": path } };
+    trace.getTracer("undici").startSpan(method, options).end();
+  };
   let url: string;
   // With another time than the cluster's, a client would send its first writes twice.
   const seams = { wallMs: () => Math.floor(cluster.clock.wallMicros() / 1_000) };
@@ -70,8 +74,7 @@ describe("over HTTP", () => {
     new Kvorum({ url, seams, timeout: "1m", tracer: openTelemetry(), ...options });
 
   beforeAll(async () => {
-    // The instrumentation patches the module when it is required.
-    createRequire(import.meta.url)("node:http");
+    subscribe("undici:request:create", instrument);
     const slowLog = new SlowLog({
       thresholdMs: 200,
       clock: cluster.clock,
@@ -81,7 +84,10 @@ describe("over HTTP", () => {
     });
     url = await cluster.listen({ slowLog });
   });
-  afterAll(() => cluster.close());
+  afterAll(() => {
+    unsubscribe("undici:request:create", instrument);
+    return cluster.close();
+  });
 
   const keys = ["a", "b", "c", "d", "e", "f", "g", "h"].map((letter) => `private-${letter}`);
   const putAll = (kv: Kvorum, some = keys) =>
@@ -186,10 +192,9 @@ describe("over HTTP", () => {
     expect(exported()).not.toMatch(/private|secret/);
   });
 
-  it.each(["node:http", "plain sockets"])(
-    "puts each call's own span into the slow log, alone and in a shared request, over %s",
-    async (transport) => {
-      if (transport === "plain sockets") instrumentation.disable();
+  it(
+    "puts each call's own span into the slow log, alone and in a shared request",
+    async () => {
       for (const disk of cluster.disks.values()) disk.faults.syncDelayMs = () => 250;
       onTestFinished(() => {
         for (const disk of cluster.disks.values()) disk.faults.syncDelayMs = () => 0;

@@ -1,9 +1,9 @@
-import type { NodeResponse } from "#client/requests";
 import { type Reply, replyOf } from "#client/requests";
 import { type Api as CommonApi, linesOf } from "#proto/responses";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
 import { CommandCaller } from "./caller.ts";
+import type { NodeResponse } from "./http-request.ts";
 import { errorCode, type Request } from "./request.ts";
 
 /** An idle watch sends a heartbeat every 5 s, and a scan that omits keys at least every 10 s. */

@@ -1,15 +1,8 @@
-import {
-  Caller,
-  type CallOptions,
-  type CallPolicy,
-  defaultSeams,
-  type NodeResponse,
-  nodeFetch,
-  type Reader,
-} from "#client/requests";
+import { Caller, type CallOptions, type CallPolicy, defaultSeams, type Reader } from "#client/requests";
 import { timeout, token, url } from "../args/flags.ts";
 import type { Context, Io } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
+import { type NodeResponse, sendRequest } from "./http-request.ts";
 import { type Request, RequestError, RetryPolicy, targetOf } from "./request.ts";
 import { type ClientTls, tlsReader } from "./tls.ts";
 
@@ -46,7 +39,7 @@ export function connectionOf(
   const urls = given.map((base) => base.replace(/\/+$/, ""));
   const readTls = tlsReader(values, io);
   const fetch: Fetch = async (target, init, onConnect) =>
-    nodeFetch(target, init, { ...(await readTls()), agent: false }, onConnect);
+    sendRequest(target, init, await readTls(), onConnect);
   return { urls, token: () => values.get(token), retry: true, seams: defaultSeams, fetch, readTls };
 }
 

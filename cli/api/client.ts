@@ -1,12 +1,12 @@
-import { type Code, type Kvorum, KvorumError } from "#client";
-import { clientOver } from "#client/internal";
-import type { NodeResponse } from "#client/requests";
+import type { Code, Kvorum } from "#client";
+import { clientOver, KvorumError } from "#client/internal";
 import { Caller, type CallOptions, type Reader, type Reply, type Request, replyOf } from "#client/requests";
 import { keyspace } from "../args/flags.ts";
 import { UsageError } from "../args/setting.ts";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
 import { CommandCaller, connectionOf, requestTimeoutMs } from "./caller.ts";
+import type { NodeResponse } from "./http-request.ts";
 import { queryOf, RequestError } from "./request.ts";
 
 /**

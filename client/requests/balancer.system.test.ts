@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer as createHttpServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
-import { Kvorum } from "../kvorum.ts";
+import { Kvorum } from "../node.ts";
 import { ClientFixture } from "../testing/fixture.ts";
 import { encodeFrames, FrameReader, multiplexType } from "./transport/frames.ts";
 
@@ -58,7 +58,6 @@ class Balanced {
     b.kv = new Kvorum({ url, seams });
     const plain = new Kvorum({ url, seams, batching: false });
     const keys = Array.from({ length: 8 }, (_, i) => `k${i}`);
-    // Each of the three calls has its own pool of connections.
     await Promise.all(
       keys.flatMap((key) => [plain.put(key, 1), plain.increment(key), plain.admin.getCluster()]),
     );

@@ -78,7 +78,7 @@ export function failureOfError(error: unknown, url = ""): Failure {
   const { message, cause } = (error ?? {}) as { message?: string; cause?: NetworkError };
   const label = cause?.code ?? "unreachable";
   const detail = schemeAdvice(url, error) ?? (cause?.message || (message ?? String(error)));
-  return { ...common, code: "unavailable", detail, label, status: 503, ...ifUnsent(cause, detail) };
+  return { ...common, code: "unavailable", detail, label, status: 503, ...ifUnsent(error, detail) };
 }
 
 /** The error of one operation of a batch, or of a watch stream. */

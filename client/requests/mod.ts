@@ -17,5 +17,5 @@ export {
 } from "./caller.ts";
 export { type ChangePart, type ChangesPage, partsHeaders, takeChanges } from "./change-parts.ts";
 export { defaultSeams } from "./transport/defaults.ts";
-export { type NodeResponse, nodeFetch } from "./transport/node-fetch.ts";
+export type { ChunkReader, HttpInit, HttpResponse } from "./transport/http.ts";
 export { schemeAdvice } from "./transport/platform.ts";

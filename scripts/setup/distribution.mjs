@@ -34,7 +34,8 @@ const copied = ["cli/deployment/scripts/deploy.sh", "cli/deployment/scripts/inst
 
 /**
  * @typedef {object} Manifest
- * @property {Record<string, { types: string, default: string }>} exports
+ * @property {Record<string, { types: string, default: string, node?: string }>} exports
+ * @property {object} imports
  * @property {Record<string, string>} browser - the files that bundlers for browsers replace
  */
 
@@ -62,7 +63,12 @@ ignoreOthers("dist", new Set([...modules, ...bundles, ...commonJs, ...assets]));
  */
 function entriesOf({ exports, browser }) {
   const forBrowsers = Object.values(browser).filter((file) => file.startsWith("./dist/"));
-  return [...Object.values(exports).flatMap((target) => [target.types, target.default]), ...forBrowsers];
+  const exported = Object.values(exports).flatMap(({ types, default: code, node = code }) => [
+    types,
+    code,
+    node,
+  ]);
+  return [...exported, ...forBrowsers];
 }
 
 /** @returns {Promise<string[]>} the files of the thread that runs Redis scripts */
@@ -87,8 +93,9 @@ async function assembleLua() {
  * @returns {string[]} the files of the CommonJS form
  */
 function assembleClient() {
-  // A bundler reads the field `browser` of the manifest that is nearest to a file.
-  const nearest = JSON.stringify({ type: "commonjs", browser: clientManifest.browser });
+  // The fields `browser` and `imports` apply only in the manifest that is nearest to a file.
+  const { browser, imports } = clientManifest;
+  const nearest = JSON.stringify({ type: "commonjs", browser, imports });
   write("dist/cjs/package.json", `${nearest.replaceAll("./dist/", "./")}\n`);
   const files = ["dist/cjs/package.json"];
   rmSync(`${clientPackage}/dist`, { recursive: true, force: true });

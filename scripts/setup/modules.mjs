@@ -6,7 +6,7 @@ import { parseSync, Visitor } from "vite";
 
 /** @typedef {{ specifier: string, start: number, end: number }} Import - the range includes the quotes */
 
-/** @type {Readonly<Record<string, { default: string }>>} */
+/** @type {Readonly<Record<string, { default: string, node?: string }>>} */
 const aliases = JSON.parse(readFileSync("package.json", "utf8")).imports;
 
 /**
@@ -66,7 +66,7 @@ export function reachedFrom(entries, isLeftOut = () => false) {
 
 /**
  * Replaces aliases by relative paths, because older resolvers, such as TypeScript's `moduleResolution: node`,
- * do not know the field `imports`.
+ * do not know the field `imports`. Code keeps an alias whose target depends on the runtime.
  * @param {string} file - where the code is in `dist/`
  * @param {string} code
  * @returns {string}
@@ -75,7 +75,7 @@ export function withoutAliases(file, code) {
   let redirected = code;
   for (const { specifier, start, end } of importsOf(file, code).reverse()) {
     const target = resolveImport(file, specifier);
-    if (target === undefined) continue;
+    if (target === undefined || (aliases[specifier]?.node && file.endsWith(".js"))) continue;
     const path = posix.relative(posix.dirname(file), target);
     const literal = JSON.stringify(path.startsWith("../") ? path : `./${path}`);
     redirected = redirected.slice(0, start) + literal + redirected.slice(end);

@@ -479,12 +479,22 @@ describe("the client and the adapters", () => {
       });
       const [chunk] = [built].flat().flatMap((one) => ("output" in one ? one.output : []));
       const files = chunk?.type === "chunk" ? chunk.moduleIds.map((id) => basename(id)) : [];
-      expect(files.filter((file) => /^(platform|outside-writes|node-fetch)/.test(file)).sort()).toEqual([
+      expect(files.filter((file) => /^(platform|outside-writes|node\.|dispatch)/.test(file)).sort()).toEqual([
         ...Array(2).fill("outside-writes-browser.js"),
         ...Array(2).fill("platform-browser.js"),
       ]);
     },
   );
+
+  it.each(["kvorum", "kvorum-client"])("%s loads undici only under the condition node", async (name) => {
+    const loadsUndici = (load: string, ...flags: string[]): Promise<string> => {
+      const report = 'console.log(require.resolve("undici") in require.cache)';
+      return run(process.execPath, [...flags, "-e", `(async () => { ${load}; ${report} })()`]);
+    };
+    for (const entry of [name, `${name}/keyv`])
+      for (const load of [`require("${entry}")`, `await import("${entry}")`])
+        expect([await loadsUndici(load), await loadsUndici(load, "-C", "workerd")]).toEqual(["true\n", "false\n"]);
+  });
 
   it("trace with the provider that an older API than their own has registered, in both forms", async () => {
     const api = join("node_modules", tracingApi);
@@ -544,13 +554,13 @@ describe("the client and the adapters", () => {
         expect(mapped[path], path).toEqual([target.require.types]);
       }
       const specifiers = filesOf(name)
-        .filter((path) => path.startsWith("dist/cjs/"))
+        .filter((path) => path.startsWith("dist/cjs/") && !/\/adapters\/.*\.js$/.test(path))
         .flatMap((path) => importsOf(readFileSync(join(app, "node_modules", name, path), "utf8")));
       expect(specifiers.filter((text) => text.startsWith("#"))).toEqual([]);
     },
   );
 
-  it("are all of kvorum-client, which has no dependencies and follows kvorum's manifest", () => {
+  it("are all of kvorum-client, which depends only on undici and follows kvorum's manifest", () => {
     const [whole, client] = [manifestOf("kvorum"), manifestOf("kvorum-client")];
     for (const field of ["version", "engines", "license"]) {
       expect(client[field], field).toEqual(whole[field]);
@@ -561,8 +571,9 @@ describe("the client and the adapters", () => {
       [tracingApi]: { optional: true },
     });
     const { "./testing": _, "./raft": __, ...shared } = whole["exports"] ?? {};
-    expect([client["exports"], client["dependencies"]]).toEqual([shared, undefined]);
-    expect(importedBy("kvorum-client")).toEqual([tracingApi, ...stores]);
+    expect(client["exports"]).toEqual(shared);
+    expect(client["dependencies"]).toEqual({ undici: whole["dependencies"]?.["undici"] });
+    expect(importedBy("kvorum-client")).toEqual([tracingApi, ...stores, "undici"].sort());
     const code = filesOf("kvorum-client").filter((path) => path.endsWith(".js"));
     expect(code.filter((path) => !/^dist\/(cjs\/)?(client|adapters)\//.test(path))).toEqual([]);
   });

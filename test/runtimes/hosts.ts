@@ -50,7 +50,7 @@ async function bundle({ folder }: UserProject, platform: Platform): Promise<void
     root: folder,
     configFile: false,
     logLevel: "error",
-    ssr: { noExternal: true },
+    ssr: { noExternal: true, resolve: { conditions: ["workerd", "worker"] } },
     build: { lib, outDir: "out", minify: false, ssr: platform === "server" },
   });
 }

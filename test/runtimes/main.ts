@@ -24,18 +24,20 @@ interface Runtime extends Pick<Settings, "watches" | "refusedOutcome"> {
   readonly usesTls?: boolean;
 }
 
-const onServer = { watches: 300, refusedOutcome: "not_applied" } as const;
+const overUndici = { watches: 300, refusedOutcome: "not_applied" } as const;
+/** The `fetch` of Bun and Deno resends requests, and Bun's allows 256 at once. */
+const overFetch = { watches: 200, refusedOutcome: "unknown" } as const;
 /** A browser has six connections for an address, and a deployed Worker six for a request. */
 const sandboxed = { watches: 5, refusedOutcome: "unknown" } as const;
 const bun = asScript("bun", "--no-install");
 const deno = asScript("deno", "run", "--allow-net=127.0.0.1");
 
 const runtimes: readonly Runtime[] = [
-  { name: "node", host: asScript(process.execPath), ...onServer },
-  { name: "bun", host: bun, ...onServer },
-  { name: "bun-tls", host: bun, usesTls: true, ...onServer },
-  { name: "deno", host: deno, ...onServer },
-  { name: "deno-tls", host: deno, usesTls: true, ...onServer },
+  { name: "node", host: asScript(process.execPath), ...overUndici },
+  { name: "bun", host: bun, ...overFetch },
+  { name: "bun-tls", host: bun, usesTls: true, ...overFetch },
+  { name: "deno", host: deno, ...overFetch },
+  { name: "deno-tls", host: deno, usesTls: true, ...overFetch },
   { name: "workerd", host: inWorker("browser", "2026-01-01"), ...sandboxed },
   { name: "workerd-2024", host: inWorker("server", "2024-01-01"), ...sandboxed },
   { name: "workerd-nodejs", host: inWorker("server", "2026-01-01", "nodejs_compat"), ...sandboxed },

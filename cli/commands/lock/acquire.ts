@@ -1,6 +1,6 @@
 import { hostname } from "node:os";
-import { bytes, KvorumError, type Lock } from "#client";
-import { lockWithGrace } from "#client/internal";
+import type { Lock } from "#client";
+import { bytes, KvorumError, lockWithGrace } from "#client/internal";
 import { commandErrorOf, openClient, openLastingClient } from "../../api/client.ts";
 import { timeout } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";

@@ -3,8 +3,7 @@
  * default. No registry of queues exists, so the search passes over the keys, up to a limit.
  * @module
  */
-import { KvorumError } from "#client";
-import { directoryPrefix, QueueDirectory } from "#client/internal";
+import { directoryPrefix, KvorumError, QueueDirectory } from "#client/internal";
 import { openClient } from "../../api/client.ts";
 import type { Context } from "../../command.ts";
 import { shellWord } from "../../output/shell.ts";

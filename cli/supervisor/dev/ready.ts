@@ -2,9 +2,10 @@
  * Checks the readiness of a dev cluster through its public HTTP API.
  * @module
  */
-import { nodeFetch } from "#client/requests";
+
 import { asDocument, documentsOf } from "#proto/responses";
 import { plural } from "#runtime";
+import { sendRequest } from "../../api/http-request.ts";
 
 export const readyPollMs = 100;
 
@@ -61,16 +62,12 @@ export function httpFetch(token: string | undefined): Fetch {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   return async (url) => {
     try {
-      const response = await nodeFetch(
-        url,
-        {
-          method: "GET",
-          headers,
-          body: null,
-          signal: AbortSignal.timeout(2000),
-        },
-        { agent: false },
-      );
+      const response = await sendRequest(url, {
+        method: "GET",
+        headers,
+        body: null,
+        signal: AbortSignal.timeout(2000),
+      });
       const text = Buffer.from(await response.arrayBuffer()).toString();
       return { ok: response.status === 200, body: text.startsWith("{") ? JSON.parse(text) : undefined };
     } catch {

@@ -1,5 +1,5 @@
 /**
- * The part of HTTP that the client uses. The global `fetch` and the Node transport provide it.
+ * The part of HTTP that the client uses. `fetch`, undici and the command's transport provide it.
  * @module
  */
 
@@ -64,7 +64,7 @@ export function checkHeader(name: string, value: string): void {
   if (/[^\t -~\x80-\xff]/.test(value)) throw new TypeError(`the header ${name} has an invalid character`);
 }
 
-/** The headers of a response or a frame. Most are never read, so they are not parsed in advance. */
+/** The headers of a frame. Most are never read, so they are not parsed in advance. */
 export class HeadFields {
   readonly #head: string;
   readonly #lowerCase: string;

@@ -6,8 +6,6 @@ import type * as platform from "./platform.ts";
 
 export const soon: typeof platform.soon = undefined;
 
-export const cheapest: typeof platform.cheapest = (global) => global;
-
 /** A browser does not say why a request failed, so it may always have been sent (R24). */
 export const ifUnsent: typeof platform.ifUnsent = () => undefined;
 

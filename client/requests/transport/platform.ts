@@ -5,52 +5,20 @@
  */
 
 import type { Seams } from "../../base/seams.ts";
-import { adaptToDeno } from "./deno-fetch.ts";
-import type { HttpFetch } from "./http.ts";
-import { builtin, canBypassFetch, closeIdle, nodeFetch, pooled } from "./node-fetch.ts";
-import { closeIdleSockets, socketFetch } from "./socket-fetch.ts";
-import { channelFetch, retireChannels } from "./watch-channel.ts";
+
+interface Globals {
+  readonly process?: { getBuiltinModule?(name: string): unknown };
+}
+
+/** Returns a module of Node without an import, which a page or a bundler would try to resolve. */
+function builtin<T>(name: string): T | undefined {
+  return (globalThis as Globals).process?.getBuiltinModule?.(name) as T | undefined;
+}
 
 export const soon: Seams["soon"] = builtin<{ setImmediate: Seams["soon"] }>("timers")?.setImmediate;
 
-/**
- * The transport of one client. It uses sockets or `node:http` whenever they behave like `global`, the
- * transport over the global `fetch`.
- * @param batching - lets watches share connections
- */
-export function cheapest(global: HttpFetch, batching: boolean, nowMs: Seams["nowMs"]): HttpFetch {
-  const fallback = adaptToDeno(global);
-  const plain: HttpFetch = async (url, init) => {
-    if (canBypassFetch()) {
-      const response = await (socketFetch(url, init) ?? nodeFetch(url, init, pooled(url, init.method)));
-      // Only a proxy redirects. `fetch` knows the rules for following it.
-      if (response.status < 301 || response.status > 308 || response.status === 304) return response;
-      void response.body?.getReader().cancel();
-    }
-    return await fallback(url, init);
-  };
-  const send: HttpFetch = (url, init) => {
-    const mayShare = batching && url.includes("/watch?") && canBypassFetch();
-    const shared = mayShare ? channelFetch(url, init) : undefined;
-    return shared?.then((response) => response ?? plain(url, init)) ?? plain(url, init);
-  };
-  /** When the idle connections to each address were last closed. */
-  const closedMs = new Map<string, number>();
-  // The idle connections may lead to the same hung node. Those that have responded since the last closing are
-  // kept, unless that was early in the silence.
-  send.onSilence = (url, silentMs) => {
-    if (nowMs() - (closedMs.get(url) ?? -Infinity) < silentMs / 2) return;
-    closedMs.set(url, nowMs());
-    closeIdle(url);
-    closeIdleSockets(url);
-    if (batching) retireChannels(url);
-  };
-  return send;
-}
-
 /** An error of Node's network stack. */
 export interface NetworkError {
-  readonly name?: string;
   readonly code?: string;
   readonly message?: string;
   readonly syscall?: string;
@@ -58,13 +26,19 @@ export interface NetworkError {
   readonly errors?: readonly NetworkError[];
 }
 
-/** @returns the outcome and the message of an attempt, if its error proves that nothing was sent */
+/**
+ * The `fetch` of Bun and of Deno resends a request whose reused connection broke, so their failures to
+ * connect prove nothing (R24). Their errors have no `cause` in the form of Node's.
+ * @param error - what the transport threw
+ * @returns the outcome and the message of an attempt, if its error proves that nothing was sent
+ */
 export function ifUnsent(
-  cause: NetworkError | undefined,
+  error: unknown,
   detail: string,
 ): { readonly outcome: "not_applied"; readonly detail: string } | undefined {
+  const { name, cause } = (error ?? {}) as { name?: string; cause?: NetworkError };
   // Deno has not permitted the connection, and its message names the missing flag.
-  if (cause?.name === "NotCapable") return { outcome: "not_applied", detail };
+  if (name === "NotCapable") return { outcome: "not_applied", detail };
   if (!isUnconnected(cause ?? {})) return undefined;
   return { outcome: "not_applied", detail: `${detail}: is a node running there?` };
 }
@@ -73,7 +47,7 @@ export function ifUnsent(
  * Whether the error is a failure to connect, which alone proves that nothing was sent (R24). For most codes
  * only the system call shows that: an established socket also reports `EHOSTUNREACH`, from `read` or `write`.
  */
-function isUnconnected({ code = "", message = "", syscall, errors }: NetworkError): boolean {
+export function isUnconnected({ code = "", message = "", syscall, errors }: NetworkError): boolean {
   if (Array.isArray(errors) && errors.length > 0) return errors.every(isUnconnected);
   // A custom `fetch` may keep only the message, which starts with the system call.
   const call = syscall ?? /^(connect|read|write) E/.exec(message)?.[1];

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { KvorumOptions } from "../../client-options.ts";
-import { Kvorum } from "../../kvorum.ts";
+import { Kvorum } from "../../node.ts";
 import {
   acknowledgedBytesMin,
   channelProtocol,
@@ -11,7 +11,7 @@ import {
   FrameReader,
 } from "./frames.ts";
 
-const accepted = `HTTP/1.1 101 Switching Protocols\r\nUpgrade: ${channelProtocol}\r\n\r\n`;
+const accepted = `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${channelProtocol}\r\n\r\n`;
 const progress = '{"type":"progress","token":"t0"}\n';
 const put = (token: string, value = "x"): string =>
   `${JSON.stringify({ type: "put", token, key: "a", value, revision: 7, content_type: "text/plain" })}\n`;
@@ -155,7 +155,7 @@ describe("watches are sent plainly", () => {
     socket.write(`HTTP/1.1 ${status} No\r\nContent-Length: 0\r\n\r\n`);
 
   it.each<[string, ScriptedServer["onUpgrade"], number]>([
-    ["for a while, if an older server or a proxy rejects the upgrade", respond(400), 1],
+    ["for a while, if a proxy rejects the upgrade", respond(400), 1],
     ["for a while, if it switches to another protocol", respond(101), 1],
     ["for a while, if a proxy never responds to it", () => {}, 1],
     ["only once, if the node is starting", respond(503), 2],

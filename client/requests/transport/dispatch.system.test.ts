@@ -1,14 +1,10 @@
-import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
-import http from "node:http";
 import https from "node:https";
 import { type AddressInfo, createServer, type Socket } from "node:net";
-import tls from "node:tls";
-import { expect, it, onTestFinished, vi } from "vitest";
-import { Kvorum } from "../../kvorum.ts";
-import { isObserved } from "./node-fetch.ts";
-import { closeIdleSockets, socketFetch } from "./socket-fetch.ts";
+import { expect, it, onTestFinished } from "vitest";
+import { Kvorum } from "../../node.ts";
+import { dispatch } from "./dispatch.ts";
+import { closeIdleConnections, trackConnections } from "./idle-connections.ts";
 
 /** A server that passes each request, of one packet, to `respond`. */
 async function serve(respond: (socket: Socket, request: string) => void) {
@@ -24,7 +20,7 @@ async function serve(respond: (socket: Socket, request: string) => void) {
   });
   const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const send = (key: string, signal = new AbortController().signal) =>
-    socketFetch(`${origin}/v1/kv/${key}?`, { method: "GET", headers: {}, body: null, signal })!;
+    dispatch(`${origin}/v1/kv/${key}?`, { method: "GET", headers: {}, body: null, signal });
   const get = async (key: string, signal?: AbortSignal) =>
     Buffer.from(await (await send(key, signal)).arrayBuffer()).toString();
   return { origin, sockets, send, get };
@@ -47,45 +43,70 @@ it("a key request is written as one piece, with the address's path and its body'
   expect(requests[0]).toMatch(/authorization: Bearer t\r\ncontent-length: 2\r\n\r\n\xc3\xa9$/);
 });
 
-it("scans, counts and range deletes share the connection of key requests", async () => {
-  const body = '{"items":[],"count":0,"deleted":0,"cursor":null,"revision":1}';
-  const { origin, sockets } = await serve((socket) => socket.write(response(body)));
-  const kv = new Kvorum(origin);
+it("only a request that leaves the server's fast path closes its connection", async () => {
+  const body = '{"items":[],"count":0,"deleted":0,"cursor":null,"revision":1,"results":[]}';
+  const closing: string[] = [];
+  const { origin } = await serve((socket, request) => {
+    if (request.includes("connection: close")) closing.push(/ ([^?]*)/.exec(request)![1]!);
+    socket.write(response(body));
+  });
+  const kv = new Kvorum({ url: origin, keyspace: "other" });
   await kv.put("a", "b");
   await kv.scan({ prefix: "a" }).toArray();
   await kv.count({ prefix: "a" });
   await kv.deleteRange({ prefix: "a" });
-  expect(sockets).toHaveLength(1);
+  await kv.admin.getCluster();
+  expect(closing).toEqual(["/v1/admin/cluster"]);
 });
 
 it("concurrent requests get their own responses, and later ones reuse the connections", async () => {
   const value = (key: string) => key.repeat(40_000);
   const { get, sockets } = await serve((socket, request) => socket.write(response(value(keyOf(request)))));
   const keys = Array.from({ length: 8 }, (_, at) => `k${at}`);
-  for (let round = 0; round < 3; round++)
+  for (let round = 0; round < 3; round++) {
     expect(await Promise.all(keys.map((key) => get(key)))).toEqual(keys.map(value));
+    // undici reuses a connection only in the next iteration of the event loop.
+    await new Promise(setImmediate);
+  }
   expect(sockets).toHaveLength(8);
 });
 
-it.each([
-  ["has surplus bytes", `${response("a")}${response("b")}`],
-  ["closes it", response("a", "Connection: close\r\n")],
-  ["allows too short an idle time", response("a", "Keep-Alive: timeout=1\r\n")],
-])("a connection is not reused after a response that %s", async (_, text) => {
-  const { get, sockets } = await serve((socket) => socket.write(text));
-  expect([await get("a"), await get("a"), sockets.length]).toEqual(["a", "a", 2]);
+it("the idle connections to an address can be closed, and those in use stay open", async () => {
+  trackConnections();
+  const { get, send, sockets, origin } = await serve((socket, request) =>
+    socket.write(response(keyOf(request)).replace(/slow$/, "")),
+  );
+  const slow = await send("slow");
+  await get("a");
+  closeIdleConnections(origin);
+  await once(sockets[1]!, "close");
+  sockets[0]!.write("slow");
+  expect(Buffer.from(await slow.arrayBuffer()).toString()).toBe("slow");
 });
 
-it.each([
-  ["sends bytes on it", (socket: Socket) => socket.write(response("late"))],
-  ["closes it", (socket: Socket) => socket.end()],
-  ["is slow on another", (_: Socket, origin: string) => closeIdleSockets(origin)],
-])("an idle connection is closed if the server %s", async (_, act) => {
-  const { get, sockets, origin } = await serve(echo);
-  await get("a");
-  act(sockets[0]!, origin);
-  await once(sockets[0]!, "close");
-  expect([await get("b"), sockets.length]).toEqual(["b", 2]);
+it("R24: a request that is aborted while it waits for its connection is never sent", async () => {
+  const requests: string[] = [];
+  const { get } = await serve((socket, request) => {
+    requests.push(keyOf(request));
+    echo(socket, request);
+  });
+  const control = new AbortController();
+  const aborted = get("a", control.signal);
+  control.abort();
+  await expect(aborted).rejects.toMatchObject({ cause: { message: "aborted" } });
+  await get("b");
+  expect(requests).toEqual(["b"]);
+});
+
+it("R24: a write whose reused connection breaks is not sent again", async () => {
+  let requests = 0;
+  const { origin } = await serve((socket) =>
+    ++requests < 5 ? socket.write(response('{"revision":1}')) : socket.resetAndDestroy(),
+  );
+  const kv = new Kvorum({ url: origin, retry: false });
+  for (let n = 0; n < 4; n++) await kv.put("a", 1);
+  await expect(kv.put("a", 1)).rejects.toMatchObject({ outcome: "unknown" });
+  expect(requests).toBe(5);
 });
 
 it("an abort closes the connection, so a late response reaches no other request", async () => {
@@ -102,6 +123,7 @@ it("an abort after the response leaves the connection's next request alone", asy
   const control = new AbortController();
   const { get, sockets } = await serve(echo);
   await get("a", control.signal);
+  await new Promise(setImmediate);
   const next = get("b");
   control.abort();
   expect([await next, sockets.length]).toEqual(["b", 1]);
@@ -110,7 +132,7 @@ it("an abort after the response leaves the connection's next request alone", asy
 it("the parts of a body can be read before its end", async () => {
   const { send, sockets } = await serve((socket) => socket.write(response("ab").slice(0, -1)));
   const reader = (await send("a")).body!.getReader();
-  expect((await reader.read()).value).toEqual(Uint8Array.of(97));
+  expect((await reader.read()).value).toEqual(Buffer.of(97));
   sockets[0]!.end();
   await expect(reader.read()).rejects.toThrow("terminated");
 });
@@ -133,44 +155,9 @@ it("an error names a TLS handshake that the server has cut short", async () => {
 it("a token with a line break inside is never sent", async () => {
   const { origin, sockets } = await serve(echo);
   await expect(new Kvorum({ url: origin, token: "a\r\nb: c", retry: false }).get("a")).rejects.toThrow(
-    "Invalid character",
+    "invalid authorization header",
   );
   expect(sockets).toEqual([]);
-});
-
-it.each(["/v1/routes", "/v1/ks/a/routes", "/readyz", "/kv/readyz"])(
-  "%s goes over a plain socket",
-  async (path) => {
-    const { origin } = await serve((socket, request) => socket.write(response(request.split(" ")[1]!)));
-    const { signal } = new AbortController();
-    const reply = await socketFetch(origin + path, { method: "GET", headers: {}, body: null, signal })!;
-    expect(Buffer.from(await reply.arrayBuffer()).toString()).toBe(path);
-  },
-);
-
-it("a program that intercepts or traces node:http sees the key requests", async () => {
-  const kv = new Kvorum((await serve(echo)).origin);
-  const traced = vi.fn();
-  subscribe("http.client.request.start", traced);
-  await kv.get("a").finally(() => unsubscribe("http.client.request.start", traced));
-  const intercepted = vi.spyOn(http, "request");
-  onTestFinished(() => intercepted.mockRestore());
-  await kv.get("a");
-  expect([traced.mock.calls.length, intercepted.mock.calls.length]).toEqual([1, 1]);
-});
-
-it.each([
-  ["http", http],
-  ["https", https],
-])("a wrapper of %s.request is noticed although it has the name and length of Node's", (protocol, module) => {
-  const original = module.request;
-  onTestFinished(() => void Object.assign(module, { request: original }));
-  function request(...args: Parameters<typeof original>): unknown {
-    return Reflect.apply(original, module, args);
-  }
-  expect(isObserved(`${protocol}://a`)).toBe(false);
-  Object.assign(module, { request: Object.defineProperty(request, "length", { value: original.length }) });
-  expect(isObserved(`${protocol}://a`)).toBe(true);
 });
 
 it("R41: a watch's socket is paused while its events are unread, and resumed when they are read", async () => {
@@ -181,7 +168,7 @@ it("R41: a watch's socket is paused while its events are unread, and resumed whe
   });
   const { signal } = new AbortController();
   const init = { method: "GET", headers: {}, body: null, signal };
-  const stream = await socketFetch(`${origin}/v1/watch?prefix=a`, init)!;
+  const stream = await dispatch(`${origin}/v1/watch?prefix=a`, init);
   // An unpaused socket is read in every iteration of the event loop.
   for (let iteration = 0; iteration < 1_000; iteration++) await new Promise(setImmediate);
   expect(sockets[0]!.writableLength).toBeGreaterThan(0);
@@ -189,30 +176,6 @@ it("R41: a watch's socket is paused while its events are unread, and resumed whe
   let received = 0;
   for (let part = await reader.read(); part.value; part = await reader.read()) received += part.value.length;
   expect(received).toBe(bytes);
-});
-
-it("a TLS connection serves the next request after a watch has ended with its events unread", async () => {
-  const pem = (name: string) =>
-    readFileSync(new URL(`../../../transport/testing/${name}.pem`, import.meta.url));
-  const server = tls.createServer({ key: pem("key"), cert: pem("certificate") }, (socket) => {
-    onTestFinished(() => void socket.destroy());
-    socket.on("error", () => {}).on("data", () => socket.write(response("x".repeat(90_000))));
-  });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const { connect } = tls;
-  const trusting = (options: unknown) => connect({ ...(options as object), ca: pem("authority") });
-  const spy = vi.spyOn(tls, "connect").mockImplementation(trusting);
-  onTestFinished(() => {
-    spy.mockRestore();
-    server.close();
-  });
-  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}/v1/watch?prefix=a`;
-  const init = { method: "GET", headers: {}, body: null, signal: new AbortController().signal };
-  const first = await socketFetch(url, init)!;
-  // TLS delivers the records that it has already received, also after the socket was paused.
-  for (let iteration = 0; iteration < 1_000; iteration++) await new Promise(setImmediate);
-  await first.body!.getReader().cancel();
-  expect((await socketFetch(url, init)!).status).toBe(200);
 });
 
 it.each([

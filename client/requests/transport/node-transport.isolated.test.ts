@@ -1,0 +1,152 @@
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer, type RequestListener } from "node:http";
+import https from "node:https";
+import { type AddressInfo, connect } from "node:net";
+import { pipeline } from "node:stream";
+import {
+  Agent,
+  type Dispatcher,
+  getGlobalDispatcher,
+  ProxyAgent,
+  RetryAgent,
+  setGlobalDispatcher,
+} from "undici";
+import { afterEach, expect, it, onTestFinished, vi } from "vitest";
+import { Kvorum } from "../../node.ts";
+import { ClientFixture } from "../../testing/fixture.ts";
+
+afterEach(() => vi.unstubAllGlobals());
+
+function useDispatcher(dispatcher: Dispatcher): void {
+  const original = getGlobalDispatcher();
+  setGlobalDispatcher(dispatcher);
+  onTestFinished(() => {
+    setGlobalDispatcher(original);
+    return dispatcher.destroy();
+  });
+}
+
+async function serve(listener: RequestListener) {
+  let connections = 0;
+  const server = createServer(listener).on("connection", () => connections++);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => server.close().closeAllConnections());
+  return {
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    connections: () => connections,
+    server,
+  };
+}
+
+const written: RequestListener = (_request, response) => response.end('{"revision":1}');
+
+it("in Node, calls bypass fetch and reuse their connections", async () => {
+  const agents = new Set<string | undefined>();
+  const { url, connections } = await serve((request, response) => {
+    agents.add(request.headers["user-agent"]);
+    written(request, response);
+  });
+  const kv = new Kvorum(url);
+  for (let i = 0; i < 20; i++) await kv.put("a", "é");
+  expect([...agents]).toEqual([undefined]);
+  // A call can start before the previous one has returned its connection to the pool.
+  expect(connections()).toBeLessThanOrEqual(2);
+});
+
+it("a token may end in a line break, as one read from a file does", async () => {
+  const { url } = await serve(({ headers }, response) =>
+    response.writeHead(200, { "content-type": "text/plain" }).end(headers.authorization),
+  );
+  expect((await new Kvorum({ url, token: "secret\n", retry: false }).get("a"))?.value).toBe("Bearer secret");
+});
+
+it("the user and password of an address are sent, unless there is a token", async () => {
+  const { url } = await serve(({ headers }, response) =>
+    response.writeHead(200, { "content-type": "text/plain" }).end(headers.authorization),
+  );
+  const withUser = url.replace("//", "//ada:a%40b@");
+  expect((await new Kvorum(withUser).get("a"))?.value).toBe(`Basic ${btoa("ada:a@b")}`);
+  expect((await new Kvorum({ url: withUser, token: "t" }).get("a"))?.value).toBe("Bearer t");
+});
+
+it("the proxy of the global dispatcher carries calls and watches, also if it is set later", async () => {
+  const target = await serve(({ url }, response) =>
+    url?.includes("/watch?") ? response.write('{"type":"progress","token":"t"}\n') : response.end("{}"),
+  );
+  const proxy = await serve(written);
+  proxy.server.on("connect", (_request, socket) => {
+    socket.write("HTTP/1.1 200 OK\r\n\r\n");
+    pipeline(socket, connect(Number(new URL(target.url).port), "127.0.0.1"), socket, () => {});
+  });
+  const kv = new Kvorum({ url: target.url, retry: false });
+  useDispatcher(new ProxyAgent(proxy.url));
+  await kv.put("a", 1);
+  for await (const event of kv.watch({ prefix: "a" })) if (event.type === "ready") break;
+  expect(target.connections()).toBeGreaterThan(0);
+  expect(proxy.connections()).toBeGreaterThanOrEqual(target.connections());
+});
+
+it("the TLS options of the global dispatcher apply", async () => {
+  const pem = (name: string) =>
+    readFileSync(new URL(`../../../transport/testing/${name}.pem`, import.meta.url));
+  const server = https.createServer({ key: pem("key"), cert: pem("certificate") }, written);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => server.close().closeAllConnections());
+  const kv = new Kvorum({ url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, retry: false });
+  await expect(kv.put("a", 1)).rejects.toThrow("certificate");
+  useDispatcher(new Agent({ connect: { ca: pem("authority") } }));
+  expect(await kv.put("a", 1)).toMatchObject({ revision: 1 });
+});
+
+it("no timeout of the dispatcher applies to a call or a watch", async () => {
+  const limits: unknown[] = [];
+  const { url } = await serve(written);
+  useDispatcher(
+    new Agent().compose((next) => (options, handler) => {
+      limits.push(options.headersTimeout, options.bodyTimeout);
+      return next(options, handler);
+    }),
+  );
+  await new Kvorum(url).put("a", 1);
+  expect(limits).toEqual([0, 0]);
+});
+
+it("R24: a refused connection proves nothing after the dispatcher has sent the write once", async () => {
+  const { url, server } = await serve(() => server.close().closeAllConnections());
+  const retries = { maxRetries: 1, minTimeout: 1, errorCodes: ["UND_ERR_SOCKET", "ECONNRESET"] };
+  useDispatcher(new RetryAgent(new Agent(), retries));
+  const kv = new Kvorum({ url, retry: false });
+  const refused = { message: expect.stringContaining("ECONNREFUSED") };
+  await expect(kv.put("a", 1)).rejects.toMatchObject({ ...refused, outcome: "unknown" });
+  await expect(kv.put("a", 1)).rejects.toMatchObject({ ...refused, outcome: "not_applied" });
+});
+
+it("a proxy's redirect is followed", async () => {
+  const target = await serve(written);
+  const proxy = await serve(({ url }, response) =>
+    response.writeHead(307, { location: target.url + url }).end(),
+  );
+  expect(await new Kvorum(proxy.url).put("a", 1)).toMatchObject({ revision: 1 });
+});
+
+it("R24: a response that breaks off leaves the outcome unknown", async () => {
+  const { url } = await serve((_request, response) => {
+    response.writeHead(200, { "content-length": 99 }).write("{", () => response.destroy());
+  });
+  const put = new Kvorum({ url, retry: false }).put("a", 1);
+  await expect(put).rejects.toMatchObject({ code: "unavailable", outcome: "unknown" });
+});
+
+it.each([
+  ["granted", "named", "Bearer secret"],
+  ["prompt", "127.0.0.1", null],
+  ["denied", "127.0.0.1", null],
+])("Deno's permission %s decides whether the environment is read", async (state, server, authorization) => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv("KVORUM_URL", "named").stubEnv("KVORUM_TOKEN", "secret");
+  vi.stubGlobal("Deno", { permissions: { querySync: () => ({ state }) } });
+  const { kv, received } = new ClientFixture({ urls: undefined });
+  await kv.put("key", 1);
+  expect([received[0]?.server, received[0]?.headers.get("authorization")]).toEqual([server, authorization]);
+});
