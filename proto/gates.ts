@@ -74,8 +74,6 @@ export const gates = {
   archives: 7,
   /** Closed clusters and imported tokens. */
   rebuild: 7,
-  /** A scan request may have `others`. */
-  sharedScans: 7,
   /** All routers recognise the retry of a grant that took one entry. */
   derivedLeaseIds: 7,
 

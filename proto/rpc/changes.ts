@@ -55,21 +55,21 @@ export interface ChangesRequest {
   /** Size limit of the response. The first change is returned even if it is larger. */
   readonly maxBytes: number;
   /**
-   * The shard whose change log is read: `shard` itself, or one that was merged into it. Builds of cluster
-   * version 4 neither send nor read this field, and a request without it never gets `merged` or `no_log`.
+   * The shard whose change log is read: `shard` itself, or one that was merged into it. A request without
+   * it never gets `merged` or `no_log`.
    */
   readonly log?: GroupId | undefined;
   /**
    * Set by an ordered feed (R79), to the resolved time that it knows. The response then has touches, commits
-   * and the resolved time, and is sent as soon as that time is higher. Needs `gates.commitTimes`.
+   * and the resolved time, and is sent as soon as that time is higher.
    */
   readonly resolvedMicros?: number | undefined;
   /**
    * Like `floor`, but only if the shard's clock is below this time, which the clock then reaches. The router
-   * must have seen that time on some shard's clock (R25). Needs `gates.commitTimes`.
+   * must have seen that time on some shard's clock (R25).
    */
   readonly floorMicros?: number | undefined;
-  /** The shard may omit the changes of keys that do not match. Builds of cluster version 6 ignore this. */
+  /** The shard may omit the changes of keys that do not match. */
   readonly filter?: PrefixFilter | undefined;
 }
 
@@ -86,7 +86,7 @@ export interface Change {
   readonly revision: number;
   /** Set for a put if values were requested. */
   readonly value?: Uint8Array;
-  /** Set for a put. Earlier builds omit it. */
+  /** Set for a put. */
   readonly contentType?: string;
   /** Set for a put with a TTL: wall-clock time in ms since 1970. */
   readonly expiresMs?: number;

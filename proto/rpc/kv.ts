@@ -53,7 +53,7 @@ const atCut = 0x80;
 const atTime = 0x40;
 const isReachedTime = 0x20;
 
-/** The transaction whose lock has outlasted a request. Builds before cluster version 6 ignore this field. */
+/** The transaction whose lock has outlasted a request. */
 export interface LockHolder {
   readonly home: PartAddress;
   /** The lock is so old that the home has failed to respond to the resolve. */
@@ -93,7 +93,7 @@ export type WriteResult =
   | { readonly kind: "no_replica" }
   | TooBusy
   | { readonly kind: "storage_full" }
-  /** The cluster is a standby, which needs cluster version 6. */
+  /** The cluster is a standby. */
   | { readonly kind: "standby" }
   /** This node's clock is skewed or the node is draining. Retry at the next leader. */
   | { readonly kind: "not_now"; readonly detail: string }

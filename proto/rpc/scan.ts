@@ -57,16 +57,19 @@ export interface ScanRequest extends ShardReadParams {
   readonly strict: boolean;
   /** Omits the values. Revision, content type and expiry are still returned. */
   readonly keysOnly: boolean;
-  /** Requests `count` in place of the rows. An older replica ignores this, and returns the rows. */
+  /** Requests `count` in place of the rows. */
   readonly countOnly?: boolean | undefined;
-  /** Further shards of the same node, each of which reads a page like this one, with `strict`. */
+  /**
+   * Further shards of the same node, each of which reads a page like this one, with `strict`. Only a router
+   * of release 0.10.0 sends them, so they are decoded and never encoded.
+   */
   readonly others?: readonly OtherShard[] | undefined;
 }
 
-export type OtherShard = Pick<ScanRequest, "shard" | "version" | "start" | "end">;
+type OtherShard = Pick<ScanRequest, "shard" | "version" | "start" | "end">;
 
 /** The most shards in `others`. */
-export const otherShardsMax = 63;
+const otherShardsMax = 63;
 
 export interface ScannedRow {
   /** The encoded key. */
@@ -121,11 +124,9 @@ export function encodeScanRequest(r: ScanRequest): Uint8Array {
   ]);
 }
 
-function trailingFields({ cut, past, countOnly, others, reportsLock }: ScanRequest): readonly unknown[] {
+function trailingFields({ cut, past, countOnly, reportsLock }: ScanRequest): readonly unknown[] {
   const state = past === undefined ? [cut ?? null, null] : [null, pastFields(past)];
-  const shards = others?.map(({ shard, version, start, end }) => [shard, version, start, end]);
-  if (reportsLock === true) return [...state, countOnly ?? null, shards ?? null, true];
-  if (shards !== undefined) return [...state, countOnly ?? null, shards];
+  if (reportsLock === true) return [...state, countOnly ?? null, null, true];
   if (countOnly === true) return [...state, true];
   return past !== undefined ? state : cut === undefined ? [] : [cut];
 }
@@ -229,21 +230,6 @@ export function appendScanResponses(to: ByteWriter, responses: readonly ((to: By
     append(to);
     to.setU32(lengthAt, to.length - lengthAt - 4);
   }
-}
-
-/**
- * Reads the response to a request with `others`.
- * @throws ProtocolError; keys and values are views
- */
-export function readScanResponses(message: Uint8Array, start: number, end: number): ScanResponse[] {
-  const reader = new ByteReader(message.subarray(start, end), "scan responses");
-  if (reader.u8() !== sharedKind) throw new ProtocolError(`scan responses: unknown kind ${message[start]}`);
-  const responses: ScanResponse[] = [];
-  while (reader.remaining > 0) {
-    const response = reader.bytes(reader.u32());
-    responses.push(readScanResponse(response, 0, response.length));
-  }
-  return responses;
 }
 
 /** @throws ProtocolError; keys and values are views */

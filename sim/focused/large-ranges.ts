@@ -46,7 +46,6 @@ export const largeRanges: Focus = {
       node: ({ router: { largeReads } }) => {
         const permit = {
           hasWaited: false,
-          isLarge: false,
           beginWait: () => true,
           countPage() {},
           countValue() {},

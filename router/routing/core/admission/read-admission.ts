@@ -41,8 +41,6 @@ export interface Patience extends Requested {
 export interface ReadPermit extends Requester {
   /** The read has waited for others, so a slow response means a busy replica rather than a failed one. */
   readonly hasWaited: boolean;
-  /** The last reads of its subject were large. */
-  readonly isLarge: boolean;
   /** Counts a shard's page with this many rows, whose keys and values have `bytes` in all. */
   countPage(rows: number, bytes: number): void;
   /** Counts the result of a get. */
@@ -98,9 +96,9 @@ export class ReadAdmission {
   constructor(clock: Clock, stats: RouterStats) {
     this.#clock = clock;
     this.#stats = stats;
-    this.#large = new ReadQueue(clock, true);
-    this.#others = new ReadQueue(clock, false);
-    this.#initialStates = new ReadQueue(clock, false);
+    this.#large = new ReadQueue(clock);
+    this.#others = new ReadQueue(clock);
+    this.#initialStates = new ReadQueue(clock);
   }
 
   /** A read waits for at most half of its timeout, so that one that starts can finish. */
@@ -132,9 +130,8 @@ export class ReadAdmission {
 
   #startAtOnce(read: QueuedRead): void {
     const { subject, timeoutMs, requester } = read;
-    const isLarge = this.#largeSubjects.has(subject);
     const learn = (bytes: number): void => this.#learn(subject, bytes);
-    read.start(new Meter(undefined, { hasWaited: false, isLarge, requester }, learn), timeoutMs);
+    read.start(new Meter(undefined, { hasWaited: false, requester }, learn), timeoutMs);
   }
 
   #submit(read: QueuedRead, queue: ReadQueue, arrivedMs: number): void {
@@ -199,15 +196,13 @@ interface ReadJob extends Pick<Job, "waitMsMax" | "reject">, Requested {
 /** A work queue whose reads are expected to be as large as its latest ones. */
 class ReadQueue {
   readonly #queue: WorkQueue;
-  readonly #isLarge: boolean;
   readonly #clock: Clock;
   #estimateBytes = 0;
   /** The latest read that was measured. */
   #last: { readonly subject: string; readonly atMs: number } | undefined;
 
-  constructor(clock: Clock, isLarge: boolean) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#isLarge = isLarge;
     this.#queue = new WorkQueue(clock, windowBytes);
   }
 
@@ -222,7 +217,7 @@ class ReadQueue {
     let hasWaited = false;
     const requeue: Place["requeue"] = (start) => this.#enqueue(subject, { start });
     const start = (permit: Permit): void =>
-      read.start(new Meter({ permit, requeue }, { hasWaited, isLarge: this.#isLarge, requester }, learn));
+      read.start(new Meter({ permit, requeue }, { hasWaited, requester }, learn));
     const withdraw = this.#enqueue(subject, { waitMsMax: read.waitMsMax, reject: read.reject, start });
     hasWaited = true;
     return withdraw;
@@ -266,7 +261,6 @@ interface Requeued {
 /** Adds up the work of one read. */
 class Meter implements ReadPermit {
   readonly hasWaited: boolean;
-  readonly isLarge: boolean;
   readonly #place: Place | undefined;
   readonly #requester: Requester | undefined;
   /** The read's calls that wait for a shard. One that has waited at a lock keeps counting. */
@@ -279,11 +273,10 @@ class Meter implements ReadPermit {
 
   constructor(
     place: Place | undefined,
-    { hasWaited, isLarge, requester }: Pick<ReadPermit, "hasWaited" | "isLarge"> & Requested,
+    { hasWaited, requester }: Pick<ReadPermit, "hasWaited"> & Requested,
     learn: (bytes: number) => void,
   ) {
     this.hasWaited = hasWaited;
-    this.isLarge = isLarge;
     this.#place = place;
     this.#requester = requester;
     this.#learn = learn;

@@ -95,10 +95,9 @@ export function* countRound(
     permit.countPage(page.count ?? 0, 0);
     pages.set(part, page);
   };
-  const mayShare = intent.parts === undefined && !permit.isLarge;
   if (active.length > 0) {
     const failure = yield* wait<Failure | undefined>((done) => {
-      const options = { spec, timeoutMs, shardsAtOnce: undefined, mayShare, onPage, done };
+      const options = { spec, timeoutMs, shardsAtOnce: undefined, onPage, done };
       new PageRound(context, keyspace, options).start(new Map(active.map((part) => [part, paramsOf(part)])));
     });
     if (failure !== undefined) return failure;

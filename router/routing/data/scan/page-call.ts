@@ -1,11 +1,4 @@
-import {
-  type ByteWriter,
-  encodeScanRequest,
-  kvMethods,
-  type OtherShard,
-  readScanResponse,
-  type ScanResponse,
-} from "#proto";
+import { type ByteWriter, encodeScanRequest, kvMethods, readScanResponse } from "#proto";
 import type { Attempt, Context } from "../../core/calls/call.ts";
 import { type ReadSpec, ReplicaReadCall } from "../../core/calls/replica-read-call.ts";
 import type { PageOutcome } from "../../core/outcome.ts";
@@ -54,23 +47,16 @@ export class PageCall extends ReplicaReadCall<PageOutcome> {
   }
 
   override append(attempt: Attempt, to: ByteWriter): void {
-    this.appendRequest(attempt, to, undefined);
-  }
-
-  protected appendRequest(attempt: Attempt, to: ByteWriter, others: readonly OtherShard[] | undefined): void {
     const { reverse, keysOnly, countOnly } = this.#scan;
     // A page that holds a place in a queue must not wait for a lock without the router's knowledge (R111).
     const reportsLock = this.#scan.requester !== undefined && !this.hasMetLock;
-    const options = { reverse, keysOnly, countOnly, others, reportsLock };
+    const options = { reverse, keysOnly, countOnly, reportsLock };
     const request = Object.assign(this.requestOf(attempt), this.#params, options);
     to.bytes(encodeScanRequest(request));
   }
 
   protected override handleResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
-    this.take(attempt, readScanResponse(message, start, end));
-  }
-
-  protected take(attempt: Attempt, { clockMicros, result }: ScanResponse): void {
+    const { clockMicros, result } = readScanResponse(message, start, end);
     this.recordResponse(attempt, clockMicros);
     if (result.kind !== "page") return this.onRejection(attempt, result);
     this.succeed();

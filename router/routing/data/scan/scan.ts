@@ -68,12 +68,10 @@ export class Scan {
     const requests = this.#merge.nextRequests(this.#params);
     if (requests.size === 0) return this.#finish(this.#merge.page(this.#params));
     this.#requestedPages = requests.size;
-    const isFirst = this.#round === undefined;
     this.#round = new PageRound(this.#context, this.#keyspace, {
       spec: this.#params,
       timeoutMs: this.#deadlineMs - this.#context.clock.nowMs(),
       shardsAtOnce: this.#params.shardsAtOnce,
-      mayShare: isFirst && !this.#readPermit.isLarge,
       onPage: (part, page) => this.#take(part, page),
       done: (failure) => (failure === undefined ? this.#endRound() : this.#fail(failure)),
     });

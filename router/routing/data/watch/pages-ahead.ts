@@ -106,7 +106,6 @@ export class PagesAhead {
       spec: initialSpecOf(this.#owner, permit),
       timeoutMs: pageTimeoutMs,
       shardsAtOnce: undefined,
-      mayShare: false,
       onPage: (ahead, page) => {
         countInitialPage(permit, page);
         this.#take(ahead, page);
