@@ -2,15 +2,13 @@ import type {
   Address,
   BootId,
   ClusterId,
-  DiskCondition,
   Frozen,
   GroupId,
   HistoryReport,
   HistoryShape,
-  IdempotencyReport,
   KeyspaceDescriptor,
   MergeStep,
-  NodeCpu,
+  NodeCondition,
   NodeId,
   NodeInfo,
   NodeStatus,
@@ -19,10 +17,8 @@ import type {
   RouteDelta,
   RouteVersion,
   Settings,
-  ShardClocks,
   ShardDescriptor,
   ShardRates,
-  Slowness,
   SplitCommand,
 } from "#proto";
 import type { GroupHost, ReplicaInit } from "#raft/host";
@@ -49,17 +45,17 @@ export interface ShardReporter {
   descriptorOf(group: GroupId): ShardDescriptor | undefined;
   /** @param isLimited - the keyspace has a size limit, so the result must reflect every write */
   statsOf(group: GroupId, isLimited: boolean): ShardStats | undefined;
-  hasSizeLimit?(keyspace: number): boolean;
+  hasSizeLimit(keyspace: number): boolean;
   /** Undefined while the local replica has no load. Cheap to call. */
   ratesOf(group: GroupId): ShardRates | undefined;
   /** Defined while the shard is frozen for a merge. */
   frozenOf(group: GroupId): Frozen | undefined;
   /** The shard's cuts of open snapshots, oldest first. */
-  cutsOf?(group: GroupId): readonly { readonly name: string }[] | undefined;
+  cutsOf(group: GroupId): readonly { readonly name: string }[] | undefined;
   /** The serial of the history setting that the local replica has applied. */
-  historySerialOf?(group: GroupId): number | undefined;
+  historySerialOf(group: GroupId): number | undefined;
   /** @param storedBytes - the `versionBytes` of the shard's stats */
-  historyOf?(group: GroupId, storedBytes: number): HistoryReport | undefined;
+  historyOf(group: GroupId, storedBytes: number): HistoryReport | undefined;
   /** Finds split keys in the local replica. It reads the shard's data, so call it only for an order. */
   suggestSplit(group: GroupId, request: SplitKeyRequest, done: (result: SplitKeyResult) => void): void;
 }
@@ -89,28 +85,9 @@ export interface ShardOrders {
   /** Proposes one step of a merge to a shard led here. A repeat is a no-op. */
   merge(group: GroupId, step: MergeStep, done: (outcome: unknown) => void): void;
   /** Proposes a later start of the window of key history to a shard led here. A repeat is a no-op (R119). */
-  shortenHistory?(group: GroupId, sinceMicros: number, done: () => void): void;
+  shortenHistory(group: GroupId, sinceMicros: number, done: () => void): void;
   /** Proposes the mark of a check to a shard led here (R106). */
-  markScrub?(group: GroupId, check: string, done: () => void): void;
-}
-
-export interface Capacity {
-  readonly diskFreeBytes: number;
-  readonly diskTotalBytes: number;
-  readonly diskMarginBytes?: number;
-  readonly diskId?: string;
-  readonly garbageBytes?: number;
-  /** The size of this node's data. */
-  readonly bytes: number;
-  readonly fsyncP99Ms: number;
-  readonly ailment?: DiskCondition | undefined;
-  readonly cpu?: NodeCpu;
-  readonly slowness?: Slowness;
-  readonly natsDenial?: string;
-  /** The size of the data in memory. */
-  readonly cachedBytes?: number;
-  readonly shardClocks?: ShardClocks;
-  readonly idempotency?: IdempotencyReport;
+  markScrub(group: GroupId, check: string, done: () => void): void;
 }
 
 /** This node's route cache. */
@@ -126,6 +103,8 @@ export interface RouteSink {
 
 /** Notifications from placement to its node. */
 export interface PlacementEvents {
+  /** A report is due, whether or not the leader is known. The node samples its CPU for `condition`. */
+  onReportDue(): void;
   onSettings(settings: Settings): void;
   onNodeStatus(standing: NodeStatus): void;
   /** The cluster version has increased. The node must persist it, so that an older build refuses to start. */
@@ -133,7 +112,7 @@ export interface PlacementEvents {
   /** The node must stop, because it is not a member or its build is too old. */
   onRemoved(detail: string): void;
   /** The node has announced damage, and may now stop its replicas (R117). */
-  onMayWithdraw?(): void;
+  onMayWithdraw(): void;
 }
 
 /** The part of the Raft host that placement uses. */
@@ -166,15 +145,15 @@ export interface PlacementDependencies {
   readonly rpc: Pick<Rpc, "call" | "serve">;
   readonly joins: Pick<JoinExchange, "serve">;
   readonly clock: Clock;
-  /** The system clock, which placement judges (R25). Defaults to the wall time of `clock`. */
-  readonly systemMicros?: () => number;
-  /** How far `clock` has stepped forward within the last `withinMs` (R113). Defaults to 0. */
-  readonly steppedMs?: (withinMs: number) => number;
+  /** The system clock, which placement judges (R25). */
+  readonly systemMicros: () => number;
+  /** How far `clock` has stepped forward within the last `withinMs` (R113). */
+  readonly steppedMs: (withinMs: number) => number;
   readonly logger: Logger;
   readonly info: NodeInfo;
   /** The cluster version that this node last persisted. */
   readonly clusterVersion: number;
-  readonly capacity: () => Capacity;
+  readonly condition: () => NodeCondition;
   readonly shards: ShardReporter;
   readonly orders: ShardOrders;
   readonly routes: RouteSink;

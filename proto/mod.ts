@@ -404,6 +404,7 @@ export {
   type FoundingPoll,
   type FoundingTerms,
 } from "./placement/founding.ts";
+export { indivisibilityFields, indivisibilityOf, indivisibilityTexts } from "./placement/indivisibility.ts";
 export {
   type DamageNotice,
   damageReasonLengthMax,
@@ -421,6 +422,7 @@ export {
   type RegisterRequest,
 } from "./placement/join.ts";
 export {
+  conditionIn,
   type DeletedEdge,
   decodeNodeReport,
   decodeReportReply,
@@ -430,9 +432,10 @@ export {
   type HistoryReport,
   type HistoryShape,
   type IdempotencyReport,
-  indivisibleLoads,
+  type Indivisibility,
   type LeadReport,
   type LoadReport,
+  type NodeCondition,
   type NodeCpu,
   type NodeInfo,
   type NodeReport,

@@ -7,6 +7,7 @@ import {
   type ClusterId,
   decodeKey,
   defaultSettings,
+  type NodeCondition,
   type NodeId,
   type NodeInfo,
   nodeStorageMethod,
@@ -244,7 +245,7 @@ export class AssembledNode {
       timing,
       limits: this.#hostLimits(),
       isClockCompared: () => this.clock.isCompared,
-      isSaturated: () => this.cpu.isWorking,
+      isCpuBound: () => this.cpu.isCpuBound,
       isCold: () => this.placement.tier === "cold",
       factory: {
         make: (group, replica) => {
@@ -294,7 +295,7 @@ export class AssembledNode {
       steppedMs: (withinMs) => this.#clockSteps.steppedMs(withinMs),
       info: this.#info(),
       clusterVersion: this.#identity.clusterVersion,
-      capacity: () => this.#capacity(),
+      condition: () => this.#condition(),
       shards: {
         descriptorOf: (group) => this.shards.machineOf(group)?.descriptor,
         statsOf: (group, isLimited) => this.shards.reportOf(group, isLimited),
@@ -323,6 +324,7 @@ export class AssembledNode {
       },
       seeds: () => this.#seeds(),
       events: {
+        onReportDue: () => this.#sampleCpu(),
         onSettings: (settings) => this.#configure(settings),
         onNodeStatus: (standing) => {
           this.shards.setClockBad(standing.clockBad);
@@ -347,10 +349,14 @@ export class AssembledNode {
     return { name, http, labels, pid, version, startedAtMs, supports: supportedVersionOf(this.#options) };
   }
 
-  #capacity(): ReturnType<PlacementDependencies["capacity"]> {
-    const cpu = this.cpu.measure();
+  /** Each packet and response says whether the node is saturated, so that callers spread reads (R125). */
+  #sampleCpu(): void {
+    this.cpu.sample();
     this.mesh.setSaturated(this.cpu.isSaturated);
     this.router.load.isSaturated = this.cpu.isSaturated;
+  }
+
+  #condition(): NodeCondition {
     const { freeBytes, totalBytes, marginBytes, diskId } = this.engine.diskSpace();
     const { row, block } = this.engine.caches.usage();
     const natsDenial = this.#options.natsDenial?.();
@@ -362,8 +368,8 @@ export class AssembledNode {
       garbageBytes: Math.round(this.engine.maintenance.reclamation().garbageBytes),
       bytes: this.#storedBytes(),
       fsyncP99Ms: this.engine.syncP99Ms,
-      ailment: this.host.ailment,
-      cpu,
+      ...(this.host.ailment && { ailment: this.host.ailment }),
+      cpu: this.cpu.average,
       ...(this.host.slowness && { slowness: this.host.slowness }),
       ...(natsDenial !== undefined && { natsDenial }),
       shardClocks: this.shards.clocks,
@@ -420,7 +426,6 @@ export class AssembledNode {
       nodes: Math.max(this.routes.nodes.length, this.placement.knownNodes.length),
       // A replica of placement that lacks nodes may also lack their hosts.
       hosts: this.placement.knownNodes.length < this.routes.nodes.length ? 0 : this.placement.knownHosts,
-      clusterVersion: this.clusterVersion(),
       skewMsMax: this.settings.max_clock_skew_ms,
     }));
     this.routes.onChange(() => this.#reapLeases());

@@ -127,7 +127,6 @@ export class AssembledRouter {
     clock.follow(() => ({
       nodes: this.routes.nodes.length,
       hosts: 0,
-      clusterVersion: this.#clusterVersion,
       skewMsMax: this.#settings.max_clock_skew_ms,
     }));
     this.routes.start();

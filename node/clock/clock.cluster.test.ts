@@ -17,9 +17,9 @@ class Clocks {
   readonly #hosts: string;
 
   /** @param hosts - one letter for each node */
-  constructor(nodes: number, clusterVersion = 9, hosts = "") {
+  constructor(nodes: number, hosts = "") {
     this.#hosts = hosts;
-    this.membership = { nodes, hosts: new Set(hosts).size, clusterVersion, skewMsMax: 500 };
+    this.membership = { nodes, hosts: new Set(hosts).size, skewMsMax: 500 };
   }
 
   start(hours: number, storedMicros?: number): void {
@@ -66,8 +66,6 @@ describe("R112: the time of the nodes", () => {
     { what: "two of three nodes", nodes: 3, step: [-8, -8, 0], after: [-8, -8, -8] },
     { what: "two of three nodes, by different times", nodes: 3, step: [8, 4, 0], after: [0, 0, 0] },
     { what: "two of five nodes that reach one more", nodes: 5, step: [8, 8, 0], after: [0, 0, 0] },
-    { what: "one node among nodes of 0.8.0", nodes: 3, version: 8, step: [8], after: [8] },
-    { what: "one of two upgraded nodes", nodes: 3, version: 8, step: [8, 0], after: [0, 0] },
     {
       what: "a host with most nodes",
       nodes: 5,
@@ -85,8 +83,8 @@ describe("R112: the time of the nodes", () => {
     },
     { what: "three nodes to times 0.7 s apart", nodes: 3, step: [8, 8.0002, 8.0004], after: [8, 8, 8] },
     { what: "the only host", nodes: 3, hosts: "aaa", step: [8, 8, 8], after: [8, 8, 8] },
-  ])("after a step of $what is $after", ({ nodes, version, hosts, step, after }) => {
-    const clocks = new Clocks(nodes, version, hosts);
+  ])("after a step of $what is $after", ({ nodes, hosts, step, after }) => {
+    const clocks = new Clocks(nodes, hosts);
     for (const _ of step) clocks.start(0);
     expect(clocks.step(...step)).toEqual([step.map(() => 0), after]);
   });
@@ -107,7 +105,7 @@ describe("R112: the time of the nodes", () => {
   });
 
   it("is that of most hosts, if the largest one starts wrong", () => {
-    const clocks = new Clocks(5, 9, "aaabc");
+    const clocks = new Clocks(5, "aaabc");
     for (const hours of [8, 8, 8]) clocks.start(hours);
     expect(clocks.clocks.map(({ isCompared }) => isCompared)).toEqual([false, false, false]);
     for (const hours of [0, 0]) clocks.start(hours);
@@ -144,14 +142,14 @@ describe("R112: the time of the nodes", () => {
   });
 
   it("is compared within one host if the other is dead, after a wait", () => {
-    const clocks = new Clocks(3, 9, "aab");
+    const clocks = new Clocks(3, "aab");
     for (const hours of [0, 0]) clocks.start(hours);
     clocks.world.clock.advance(3_000);
     expect(clocks.clocks.map(({ isCompared }) => isCompared)).toEqual([true, true]);
   });
 
   it("follows most hosts although no node that responds knows their number", () => {
-    const clocks = new Clocks(9, 9, "aabbccabc");
+    const clocks = new Clocks(9, "aabbccabc");
     clocks.membership.hosts = 0;
     for (let node = 0; node < 9; node++) clocks.start(0);
     for (const member of clocks.clocks.splice(7)) member.close();
@@ -159,7 +157,7 @@ describe("R112: the time of the nodes", () => {
   });
 
   it("does not follow the first host by a number of hosts that precedes the joining of others", () => {
-    const clocks = new Clocks(3, 9, "aaabc");
+    const clocks = new Clocks(3, "aaabc");
     clocks.membership.hosts = 1;
     for (const hours of [0, 0, 0]) clocks.start(hours);
     Object.assign(clocks.membership, { nodes: 5, hosts: 0 });

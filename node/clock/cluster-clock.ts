@@ -1,4 +1,4 @@
-import { type Address, defaultSettings, gates, hasFeature } from "#proto";
+import { type Address, defaultSettings } from "#proto";
 import type { Cancel, Clock, Logger, Random } from "#runtime";
 import { Notices, type Wire } from "#transport";
 import { type ClockMessage, decodeClockMessage, encodeClockMessage } from "./messages.ts";
@@ -18,10 +18,6 @@ const undecidedMsMax = 10_000;
 const doubtMsMax = 60_000;
 /** At a start, the wait for another host's response. The nodes of one host may have a quorum of their own. */
 const otherHostsMsMax = 3_000;
-/**
- * A node of a build up to 0.9.0 is assumed to run for this long after its response, which is several polls.
- */
-const oldBuildMs = 3 * pauseMs;
 
 export interface ClusterClockParts {
   readonly cluster: string;
@@ -45,7 +41,6 @@ export interface ClockMembership {
   readonly nodes: number;
   /** 0 unless the process is a member of the placement group. The others learn it from their polls. */
   readonly hosts: number;
-  readonly clusterVersion: number;
   readonly skewMsMax: number;
 }
 
@@ -59,14 +54,20 @@ interface Poll {
   hosts: number;
 }
 
+/** The time is in doubt from a step of the system clock until a poll has decided on it, or `endsAtMs`. */
+type Doubt = { readonly state: "none" } | { readonly state: "doubting"; readonly endsAtMs: number };
+
 /**
  * The clock of a node or router. Its wall time is the system clock while that agrees with most hosts, and
  * otherwise their time, continued by the monotonic clock (R112). All components read it, so a wrong system
  * clock reaches no timestamp, deadline, expiry or `Date` header.
  *
- * Each reading compares the system clock with the monotonic one, so a step has no effect before a poll of
- * the nodes has confirmed it. Until the poll has decided, the time is in doubt: after a suspend, the time
- * before the step is the wrong one.
+ * 1. A poll requests the system clock of every node. Each response gives an offset from the monotonic clock,
+ *    with an error of half its round trip.
+ * 2. After each response, `chooseTime` counts one vote for each host, and chooses the offset in use.
+ * 3. Each reading compares the system clock with the monotonic one, so a step has no effect before a new poll
+ *    has confirmed it. Until that poll has decided, the time is in doubt: after a suspend, the time before
+ *    the step is the wrong one.
  */
 export class ClusterClock implements Clock {
   readonly system: Clock;
@@ -80,11 +81,8 @@ export class ClusterClock implements Clock {
   #judgedMs: number;
   /** The monotonic time of the latest step. The responses to earlier requests may precede it. */
   #steppedAtMs = Number.NEGATIVE_INFINITY;
-  /** While the time is in doubt: when that ends at the latest. */
-  #doubtEndsAtMs: number | undefined;
+  #doubt: Doubt = { state: "none" };
   #comparedAtMs = Number.POSITIVE_INFINITY;
-  /** Until then each node has a vote, because the host of an older build is unknown. */
-  #countsNodesUntilMs = Number.NEGATIVE_INFINITY;
   /** The size of the cluster in the latest poll that has reported its hosts. */
   #reported: Pick<ClockMembership, "hosts" | "nodes"> | undefined;
   #isCorrecting = false;
@@ -111,14 +109,14 @@ export class ClusterClock implements Clock {
     const systemMicros = this.system.wallMicros();
     const nowMs = this.system.nowMs();
     const systemMs = systemMicros / 1_000 - nowMs;
-    if (Math.abs(systemMs - this.#choice.offsetMs) <= this.#skewMsMax) return systemMicros;
-    if (Math.abs(systemMs - this.#judgedMs) > this.#skewMsMax) this.#noteStep(systemMs, nowMs);
+    if (this.#isWithinSkew(systemMs, this.#choice.offsetMs)) return systemMicros;
+    this.#detectStep(systemMs);
     return Math.floor((nowMs + this.#choice.offsetMs) * 1_000);
   }
 
   isInDoubt(): boolean {
-    this.wallMicros();
-    return this.#doubtEndsAtMs !== undefined;
+    this.#detectStep(this.#systemOffsetMs());
+    return this.#doubt.state === "doubting";
   }
 
   after(delayMs: number, run: () => void): Cancel {
@@ -139,10 +137,10 @@ export class ClusterClock implements Clock {
     return Math.abs(aheadMs) > this.#skewMsMax ? aheadMs : 0;
   }
 
-  /** Whether the time was compared with another host's, or no other host is certain to respond. */
+  /** Whether the time was compared with another host's, or the cluster has no other host. */
   get isCompared(): boolean {
     if (this.#choice.isConfirmed || this.system.nowMs() >= this.#comparedAtMs) return true;
-    return !this.#doAllRespond || this.#membership().hosts === 1;
+    return this.#membership().hosts === 1;
   }
 
   /** Sets the source of the membership, which is read for each decision. */
@@ -154,13 +152,9 @@ export class ClusterClock implements Clock {
   close(): void {
     if (this.#state === "closed") return;
     this.#state = "closed";
-    this.#doubtEndsAtMs = undefined;
+    this.#doubt = { state: "none" };
     this.#cancelTimer();
     this.#notices.close();
-  }
-
-  get #doAllRespond(): boolean {
-    return hasFeature(this.#membership().clusterVersion, "clusterClock");
   }
 
   get #host(): string | undefined {
@@ -171,13 +165,22 @@ export class ClusterClock implements Clock {
     return this.system.wallMicros() / 1_000 - this.system.nowMs();
   }
 
-  /** Begins a doubt, and a new poll. A further step does not prolong the doubt. */
-  #noteStep(systemMs: number, nowMs: number): void {
+  #isWithinSkew(aMs: number, bMs: number): boolean {
+    return Math.abs(aMs - bMs) <= this.#skewMsMax;
+  }
+
+  /**
+   * Begins a doubt and a new poll if the system clock has left both the time in use and its own offset at
+   * the last decision. A further step does not prolong the doubt.
+   */
+  #detectStep(systemMs: number): void {
     if (this.#state === "closed") return;
+    if (this.#isWithinSkew(systemMs, this.#choice.offsetMs)) return;
+    if (this.#isWithinSkew(systemMs, this.#judgedMs)) return;
     this.#judgedMs = systemMs;
-    if (this.#doubtEndsAtMs !== undefined) return;
-    this.#doubtEndsAtMs = nowMs + doubtMsMax;
-    this.#steppedAtMs = nowMs;
+    if (this.#doubt.state === "doubting") return;
+    this.#steppedAtMs = this.system.nowMs();
+    this.#doubt = { state: "doubting", endsAtMs: this.#steppedAtMs + doubtMsMax };
     this.#pollSoon();
   }
 
@@ -201,10 +204,9 @@ export class ClusterClock implements Clock {
   }
 
   #endPoll(poll: Poll): void {
-    // Nodes of a build up to 0.8.0 never respond, so they must not count towards a majority.
-    this.#decide(poll, { countsSilentNodes: this.#doAllRespond });
+    this.#decide(poll);
     if (this.#state !== poll) return;
-    const isComplete = 2 * (poll.readings.size + 1) > this.#membership().nodes || !this.#doAllRespond;
+    const isComplete = 2 * (poll.readings.size + 1) > this.#membership().nodes;
     if (!this.#choice.isConfirmed || this.#isCorrecting || !isComplete) return this.#poll();
     this.#state = "paused";
     this.#schedule(pauseMs, () => this.#poll());
@@ -244,7 +246,7 @@ export class ClusterClock implements Clock {
   #noteClockOf(node: Address, offsetMs: number): void {
     const poll = this.#state;
     if (typeof poll === "string") {
-      if (poll === "paused" && Math.abs(offsetMs - this.#choice.offsetMs) > this.#skewMsMax) this.#pollSoon();
+      if (poll === "paused" && !this.#isWithinSkew(offsetMs, this.#choice.offsetMs)) this.#pollSoon();
       return;
     }
     const reading = poll.readings.get(node);
@@ -258,58 +260,59 @@ export class ClusterClock implements Clock {
     const { id, systemMicros, confirmedMicros, nodes, site } = response;
     const poll = this.#state;
     if (typeof poll === "string" || id.process !== this.#process || poll.readings.size >= peersMax) return;
-    const roundTripMs = this.system.nowMs() - id.sentMs;
-    if (!(roundTripMs >= 0 && roundTripMs <= roundTripMsMax && id.sentMs >= this.#steppedAtMs)) return;
+    const nowMs = this.system.nowMs();
+    const roundTripMs = nowMs - id.sentMs;
+    // This process has sent no request with a time in the future.
+    if (roundTripMs < 0) return;
+    // The error of the reading would be too large.
+    if (roundTripMs > roundTripMsMax) return;
+    // The node may have read its clock before the step that this poll has to judge.
+    if (id.sentMs < this.#steppedAtMs) return;
     const errorMs = roundTripMs / 2;
     const atMs = id.sentMs + errorMs;
     const confirmedMs = confirmedMicros === undefined ? undefined : confirmedMicros / 1_000 - atMs;
-    const host = site?.host || undefined;
+    const host = site.host || undefined;
     poll.readings.set(from, { offsetMs: systemMicros / 1_000 - atMs, errorMs, host, confirmedMs });
     poll.nodes = Math.max(poll.nodes, nodes);
-    if (site !== undefined && site.hosts > poll.hosts) {
+    if (site.hosts > poll.hosts) {
       poll.hosts = site.hosts;
       this.#reported = { hosts: site.hosts, nodes };
     }
-    const nowMs = this.system.nowMs();
-    if (site === undefined) this.#countsNodesUntilMs = nowMs + oldBuildMs;
     const isOtherHost = host === undefined || host !== this.#host;
     this.#comparedAtMs = Math.min(this.#comparedAtMs, nowMs + (isOtherHost ? 0 : otherHostsMsMax));
-    if (this.#doubtEndsAtMs !== undefined && isOtherHost)
-      this.#doubtEndsAtMs = Math.min(this.#doubtEndsAtMs, nowMs + undecidedMsMax);
+    if (this.#doubt.state === "doubting" && isOtherHost)
+      this.#doubt = { state: "doubting", endsAtMs: Math.min(this.#doubt.endsAtMs, nowMs + undecidedMsMax) };
     this.#decide(poll);
   }
 
-  #decide(poll: Poll, { countsSilentNodes = true } = {}): void {
+  #decide(poll: Poll): void {
     // The readings of a poll that a step has ended may precede that step.
-    this.wallMicros();
+    this.#detectStep(this.#systemOffsetMs());
     if (this.#state !== poll) return;
-    const vote = this.#voteOf(poll, countsSilentNodes);
+    const vote = this.#voteOf(poll);
     this.#skewMsMax = vote.skewMsMax;
     this.#judgedMs = vote.systemMs;
     const before = this.#choice;
     this.#choice = chooseTime(before, vote);
     const isDecided =
       this.#choice !== before || this.systemAheadMs === 0 || isUnbeaten(before.offsetMs, vote);
-    if (isDecided || this.system.nowMs() >= (this.#doubtEndsAtMs ?? 0)) this.#doubtEndsAtMs = undefined;
+    const hasTimedOut = this.#doubt.state === "doubting" && this.system.nowMs() >= this.#doubt.endsAtMs;
+    if (isDecided || hasTimedOut) this.#doubt = { state: "none" };
     this.#logCorrection();
   }
 
-  #voteOf(poll: Poll, countsSilentNodes: boolean): Vote {
+  #voteOf(poll: Poll): Vote {
     const { isRouter, storedMicros = 0 } = this.#parts;
     const membership = this.#membership();
     const systemMs = this.#systemOffsetMs();
-    const all = [...poll.readings.values()];
-    // A router's clock decides only if no node can respond.
-    if (isRouter !== true || (all.length === 0 && !countsSilentNodes))
-      all.push({ offsetMs: systemMs, errorMs: 0, host: this.#host });
-    const countsNodes = this.system.nowMs() < this.#countsNodesUntilMs;
-    const readings = countsNodes ? all.map((reading) => ({ ...reading, host: undefined })) : all;
+    const readings = [...poll.readings.values()];
+    if (isRouter !== true) readings.push({ offsetMs: systemMs, errorMs: 0, host: this.#host });
     const responding = countVotes(readings, () => true);
     const nodes = Math.max(membership.nodes, poll.nodes) || Number.POSITIVE_INFINITY;
-    const hosts = countsNodes ? 0 : Math.max(membership.hosts, this.#reportedHostsAmong(nodes));
+    const hosts = Math.max(membership.hosts, this.#reportedHostsAmong(nodes));
     // While the hosts are unknown, each silent node may have its own.
     const known = hosts || responding + nodes - readings.length;
-    const voters = Math.max(responding, countsSilentNodes ? known : 0);
+    const voters = Math.max(responding, known);
     const storedMs = storedMicros / 1_000 - this.system.nowMs();
     return { systemMs, readings, voters, skewMsMax: membership.skewMsMax, storedMs };
   }
@@ -338,6 +341,5 @@ export class ClusterClock implements Clock {
 const unknownMembership: ClockMembership = {
   nodes: 0,
   hosts: 0,
-  clusterVersion: gates.clusterClock,
   skewMsMax: defaultSettings.max_clock_skew_ms,
 };

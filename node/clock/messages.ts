@@ -8,7 +8,7 @@ export interface RequestId {
   readonly sentMs: number;
 }
 
-/** What the cluster clocks of processes exchange, as notices. Builds up to 0.8.0 ignore both kinds. */
+/** What the cluster clocks of processes exchange, as notices. */
 export type ClockMessage =
   | {
       readonly kind: "request";
@@ -24,8 +24,7 @@ export type ClockMessage =
       readonly nodes: number;
       /** The time that the sender uses, if a majority has confirmed it. */
       readonly confirmedMicros: number | undefined;
-      /** Builds up to 0.9.0 omit it. */
-      readonly site: Site | undefined;
+      readonly site: Site;
     };
 
 /** Where the sender of a response runs. */
@@ -47,7 +46,7 @@ export function encodeClockMessage(message: ClockMessage): Uint8Array {
   const head = [topic, kind, id.process, id.sentMs, systemMicros];
   if (message.kind === "request") return encode(head);
   const { nodes, confirmedMicros = null, site } = message;
-  return encode([...head, nodes, confirmedMicros, ...(site === undefined ? [] : [site.host, site.hosts])]);
+  return encode([...head, nodes, confirmedMicros, site.host, site.hosts]);
 }
 
 /** @returns undefined if the notice is malformed or has another topic */
@@ -61,7 +60,7 @@ export function decodeClockMessage(body: Uint8Array): ClockMessage | undefined {
     const systemMicros = f.integer();
     const nodes = f.integer();
     const confirmedMicros = f.optional((r) => r.integer());
-    const site = f.optional((r) => ({ host: r.text(), hosts: r.integer() }));
+    const site = { host: f.text(), hosts: f.integer() };
     return { kind, id, systemMicros, nodes, confirmedMicros, site };
   } catch (error) {
     if (error instanceof ProtocolError) return undefined;

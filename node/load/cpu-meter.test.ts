@@ -25,63 +25,63 @@ function meterOf({
     shards.workUs += workUs / 2;
     stats.reads += reads / 2;
     load.routedOperations += routed / 2;
-    meter.measure();
+    meter.sample();
   }
   return meter;
 }
 
 describe("a node's load is relative to the CPU that it can get (R124)", () => {
   it.each([
-    { name: "idle", process: { used: 0.02 }, busy: 0.02, isSaturated: false, isWorking: false },
+    { name: "idle", process: { used: 0.02 }, busy: 0.02, isSaturated: false, isCpuBound: false },
     {
       name: "other threads",
       process: { used: 1.5, loop: 0.5 },
       busy: 0.5,
       isSaturated: false,
-      isWorking: true,
+      isCpuBound: true,
     },
     {
       name: "a quota",
       process: { used: 0.24, loop: 0.5, quotaCores: 0.25 },
       busy: 0.96,
       isSaturated: true,
-      isWorking: true,
+      isCpuBound: true,
     },
     {
       name: "a large quota",
       process: { used: 2, loop: 0.5, quotaCores: 2 },
       busy: 1,
       isSaturated: true,
-      isWorking: true,
+      isCpuBound: true,
     },
     {
       name: "starved",
       process: { used: 0.1, loop: 1, spareCores: 0 },
       busy: 1,
       isSaturated: false,
-      isWorking: false,
+      isCpuBound: false,
     },
     {
       name: "at its limit on a full machine",
       process: { used: 1, loop: 1, spareCores: 0.1 },
       busy: 1,
       isSaturated: false,
-      isWorking: true,
+      isCpuBound: true,
     },
     {
       name: "a full machine",
       process: { used: 0.1, spareCores: 0.1 },
       busy: 0.1,
       isSaturated: false,
-      isWorking: false,
+      isCpuBound: false,
     },
-  ])("$name", ({ process, busy, isSaturated, isWorking }) => {
-    expect(meterOf(process)).toMatchObject({ busyShare: expect.closeTo(busy), isSaturated, isWorking });
+  ])("$name", ({ process, busy, isSaturated, isCpuBound }) => {
+    expect(meterOf(process)).toMatchObject({ busyShare: expect.closeTo(busy), isSaturated, isCpuBound });
   });
 
   it("only a machine without idle time makes it contended", () => {
-    expect(meterOf({ used: 1, spareCores: 0.1 }).measure().isContended).toBe(true);
-    expect(meterOf({ used: 0.2, quotaCores: 0.2, spareCores: 0.1 }).measure().isContended).toBeUndefined();
+    expect(meterOf({ used: 1, spareCores: 0.1 }).average.isContended).toBe(true);
+    expect(meterOf({ used: 0.2, quotaCores: 0.2, spareCores: 0.1 }).average.isContended).toBeUndefined();
   });
 });
 

@@ -13,7 +13,7 @@ const recentMs = 1_000;
 /** From this busy share on, the node asks its callers to read from other replicas. */
 const saturatedShare = 0.9;
 /** From this share of its capacity on, a node's own CPU time explains its delays (R39). */
-const workingShare = 0.6;
+const cpuBoundShare = 0.6;
 /** A node is contended if other processes leave fewer cores free than this share of its capacity. */
 const spareShareMin = 0.25;
 /** With less estimated work, in µs per second, the requests do not explain all of a node's CPU time. */
@@ -39,14 +39,14 @@ export interface CpuMeterParts {
 
 /**
  * Measures how busy this node is, and divides that among its replicas by their estimated work (ADR 116). It
- * has no timer: each report to placement takes a sample.
+ * has no timer: the node samples it whenever a report to placement is due.
  */
 export class CpuMeter {
   readonly #parts: CpuMeterParts;
   /** The samples of the last `averagedMs`, and the one before them. Oldest first. */
   readonly #samples: Sample[] = [];
   #cpu: NodeCpu = { cores: 0, capacityCores: 1 };
-  #isWorking = false;
+  #isCpuBound = false;
   #isSaturated = false;
   /** The measured cores for each estimated µs per second. */
   #coresPerUs = 0;
@@ -57,7 +57,12 @@ export class CpuMeter {
     this.#parts = parts;
   }
 
-  /** The last average. */
+  /** The average over `averagedMs`, as of the last sample. */
+  get average(): NodeCpu {
+    return this.#cpu;
+  }
+
+  /** The busy cores of that average. */
   get cores(): number {
     return this.#cpu.cores;
   }
@@ -71,8 +76,8 @@ export class CpuMeter {
    * Whether the process's own work has just taken most of its capacity. A process that is paused or starved
    * has a busy event loop too, but gets little CPU time.
    */
-  get isWorking(): boolean {
-    return this.#isWorking;
+  get isCpuBound(): boolean {
+    return this.#isCpuBound;
   }
 
   /**
@@ -83,21 +88,20 @@ export class CpuMeter {
     return this.#isSaturated;
   }
 
-  /** Takes a sample if one is due, and returns the average. */
-  measure(): NodeCpu {
+  /** Takes a sample if one is due. No other method changes what the meter reports. */
+  sample(): void {
     const atMs = this.#parts.clock.nowMs();
     const samples = this.#samples;
-    if (atMs - (samples.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY) < periodMsMin) return this.#cpu;
-    const now = this.#sample(atMs);
+    if (atMs - (samples.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY) < periodMsMin) return;
+    const now = this.#readCounters(atMs);
     while (atMs - (samples[1]?.atMs ?? atMs) >= averagedMs) samples.shift();
     const [oldest] = samples;
     const recent = samples.findLast((sample) => atMs - sample.atMs >= recentMs) ?? oldest;
     samples.push(now);
-    if (oldest === undefined || recent === undefined) return this.#cpu;
-    this.#isWorking = (now.usedMs - recent.usedMs) / (atMs - recent.atMs) >= workingShare * capacityOf(now);
-    this.#isSaturated = this.#isWorking && busyShare(recent, now) >= saturatedShare && !isContended(now);
+    if (oldest === undefined || recent === undefined) return;
+    this.#isCpuBound = (now.usedMs - recent.usedMs) / (atMs - recent.atMs) >= cpuBoundShare * capacityOf(now);
+    this.#isSaturated = this.#isCpuBound && busyShare(recent, now) >= saturatedShare && !isContended(now);
     this.#average(oldest, now);
-    return this.#cpu;
   }
 
   /** Converts a replica's estimated work into its part of the last measurement. */
@@ -112,7 +116,7 @@ export class CpuMeter {
     };
   }
 
-  #sample(atMs: number): Sample {
+  #readCounters(atMs: number): Sample {
     const { source, shards, router } = this.#parts;
     const { reads, writes, scans } = router.stats;
     const workUs = shards.workUs + reads * routerUs.read + writes * routerUs.write + scans * routerUs.scan;

@@ -184,22 +184,21 @@ export class Agent {
 
   #report(): void {
     if (this.#stopped) return;
-    const { clock, rpc, host, capacity, routes, info } = this.#parts;
+    const { clock, rpc, host, condition, routes, info, events } = this.#parts;
+    events.onReportDue();
     const to = this.#target();
     if (to === undefined) return this.#scheduleReport();
     const base = this.#acknowledged;
     this.#sequence += 1;
     const sequence = this.#sequence;
     const { replicas, removed } = this.#reporter.collect(base === undefined);
-    const { ailment, ...disk } = capacity();
     const body = encodeNodeReport({
       sequence,
       baseTerm: base?.term ?? 0,
       baseSequence: base?.sequence ?? 0,
       ...(base === undefined ? { info } : {}),
-      wallMicros: this.#parts.systemMicros?.() ?? clock.wallMicros(),
-      ...disk,
-      ...(ailment === undefined ? {} : { ailment }),
+      wallMicros: this.#parts.systemMicros(),
+      ...condition(),
       routes: routes.version(),
       settingsVersion: this.#settingsVersion,
       absent: this.#nodesToCheck.filter((node) => host().suspected(node)),
@@ -319,7 +318,7 @@ export class Agent {
       this.#parts.events.onNodeStatus(reply.standing);
     }
     for (const order of reply.orders) this.#execute(order);
-    if (reply.mayWithdraw === true) this.#parts.events.onMayWithdraw?.();
+    if (reply.mayWithdraw === true) this.#parts.events.onMayWithdraw();
   }
 
   // ── Orders ──
@@ -370,7 +369,7 @@ export class Agent {
         return;
       case "shorten": {
         const { group, sinceMicros } = order;
-        this.#parts.orders.shortenHistory?.(group, sinceMicros, () => {
+        this.#parts.orders.shortenHistory(group, sinceMicros, () => {
           this.#parts.logger.info({ group, sinceMicros }, "proposed to shorten key history for its budget");
           this.#reporter.touch(group);
           this.reportSoon();

@@ -56,6 +56,10 @@ function setUp(shard = { descriptor, bytes: 1, keys: 1 }): {
   const shards = {
     descriptorOf: () => shard.descriptor,
     frozenOf: () => undefined,
+    hasSizeLimit: () => false,
+    cutsOf: () => undefined,
+    historySerialOf: () => undefined,
+    historyOf: () => undefined,
     suggestSplit: (
       _group: number,
       _request: unknown,

@@ -156,7 +156,7 @@ export class ReplicaReporter {
   }
 
   #isLimited({ keyspace }: ShardDescriptor): boolean {
-    return this.#parts.shards.hasSizeLimit?.(keyspace) === true;
+    return this.#parts.shards.hasSizeLimit(keyspace);
   }
 
   #touchUsed(): void {
@@ -239,8 +239,8 @@ export class ReplicaReporter {
     const stats = this.#statsOf(view.group, descriptor, nowMs);
     const splitHint = this.#hintOf(view.group, descriptor, nowMs);
     const frozen = this.#frozenOf(view, descriptor);
-    const historySerial = this.#parts.shards.historySerialOf?.(view.group);
-    const history = this.#parts.shards.historyOf?.(view.group, stats?.versionBytes ?? 0);
+    const historySerial = this.#parts.shards.historySerialOf(view.group);
+    const history = this.#parts.shards.historyOf(view.group, stats?.versionBytes ?? 0);
     const snapshots = this.#snapshotsOf(view.group);
     const peers = this.#peers(view, descriptor, nowMs);
     const streams = peers.filter(({ state }) => state === "Snapshot").length;
@@ -268,7 +268,7 @@ export class ReplicaReporter {
 
   #snapshotsOf(group: GroupId): LeadReport["snapshots"] {
     if (!this.#reportingSnapshots.has(group)) return undefined;
-    const cuts = this.#parts.shards.cutsOf?.(group) ?? [];
+    const cuts = this.#parts.shards.cutsOf(group) ?? [];
     const [oldest] = cuts;
     if (oldest !== undefined) return { oldest: oldest.name, count: cuts.length };
     this.#reportingSnapshots.delete(group);

@@ -84,7 +84,7 @@ it("R121: a queue stays apart from neighbours that would lose their past", () =>
 });
 
 it("R121: a merge copies no history to a node whose budget lacks the room", () => {
-  const budget = { usedBytes: size, shareBytes: 2 * size, roomBytes: 9 * size };
+  const budget = { usedBytes: size, shareBytes: 2 * size, freeSpaceLimitBytes: 9 * size };
   expect(decisionOf(Object.assign(pair([{}, {}]), { historyBudgets: new Map([[3, budget]]) }))).toBe("none");
 });
 

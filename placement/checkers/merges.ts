@@ -208,7 +208,10 @@ function fillsDisk(model: Model, source: GroupModel, target: GroupModel): boolea
 function exceedsBudget({ settings, historyBudgets }: Model, node: NodeId, { lead }: GroupModel): boolean {
   const budget = historyBudgets.get(node);
   if (settings.history_disk_percent === 0 || budget === undefined || !lead?.versionBytes) return false;
-  return budget.usedBytes + lead.versionBytes > triggerShare * Math.min(budget.shareBytes, budget.roomBytes);
+  return (
+    budget.usedBytes + lead.versionBytes >
+    triggerShare * Math.min(budget.shareBytes, budget.freeSpaceLimitBytes)
+  );
 }
 
 function shardsInCooldown(model: Model, policy: Policy): Set<GroupId> {

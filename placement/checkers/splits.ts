@@ -1,7 +1,7 @@
 import { equalBytes, isSameEpoch, type LeadReport, type ShardDescriptor } from "#proto";
 import { isSizedByLiveData } from "../model/live-sizes.ts";
-import { comparableLoadOf, loadOf, samplingReplica, usableNodes } from "../model/load.ts";
-import { newParts } from "../model/load-moves.ts";
+import { coresOf, loadOf, samplingReplica, usableNodes } from "../model/load.ts";
+import { recentSplitChildren } from "../model/load-moves.ts";
 import { ageOf, type Checker, type GroupModel, isIdle, type Model, unsteadyShards } from "../model/model.ts";
 import { liveBytes } from "../model/report-changes.ts";
 import { isUnsplittable } from "../model/unsplittable.ts";
@@ -131,9 +131,9 @@ function splitBySize(
  * node, and fewer writes would share each log entry (ADR 66).
  */
 function splitsByLoad(model: Model, busy: readonly GroupModel[]): Command[] {
-  const total = [...model.shards.values()].reduce((sum, shard) => sum + comparableLoadOf(model, shard), 0);
+  const total = [...model.shards.values()].reduce((sum, shard) => sum + coresOf(model, shard), 0);
   return busy.flatMap((shard) => {
-    const nodeShares = total === 0 ? 0 : (comparableLoadOf(model, shard) / total) * usableNodes(model);
+    const nodeShares = total === 0 ? 0 : (coresOf(model, shard) / total) * usableNodes(model);
     if (nodeShares <= nodeSharesMin) return [];
     const rate = Math.round(sustainedRate(model, shard));
     const reason = `shard ${shard.id} serves ${rate} requests/s, more than split_qps (${model.settings.split_qps})`;
@@ -151,7 +151,7 @@ function beginLoadSplit({ shard, nodeShares, reason }: LoadSplit): Command {
 
 /** Whether a shard of an overloaded node may be split now. Its sample must be of its present range. */
 export function canSplitForLoad(model: Model, shard: GroupModel): boolean {
-  if (isUnsplittable(shard) || newParts(model, averagedMs).has(shard.id)) return false;
+  if (isUnsplittable(shard) || recentSplitChildren(model, averagedMs).has(shard.id)) return false;
   if (!allowsOverloadSplits(model) || samplingReplica(model, shard)?.indivisible !== undefined) return false;
   return ![...model.state.operations.values()].some(
     (row) => row.kind === "split" && postpones(model, row, shard, false),

@@ -1,12 +1,12 @@
 /**
  * A mass deletion turns live data into key history, and so takes no new space. That history does not count
- * towards the share of a disk, which keeps a large wrong delete undoable while the disks have room (R119).
+ * towards the share of a disk, which keeps a large wrong delete undoable while the disks have space (R119).
  * Placement logs the sizes from which it tells, so that they outlast its leader.
  * @module
  */
 import { keepsHistory } from "#proto";
 import { cohortsOf } from "../model/cohorts.ts";
-import { roomShare } from "../model/history-budgets.ts";
+import { freeSpaceShare } from "../model/history-budgets.ts";
 import type { Checker, Cohort, Model } from "../model/model.ts";
 import { keptBytes } from "../model/report-changes.ts";
 import type { LiveSizeRow } from "../state/records.ts";
@@ -62,14 +62,17 @@ function hasWindowPassed(cohorts: readonly Cohort[], micros: number): boolean {
 /** For each keyspace with a mass deletion, the fraction of its history that a limit does not count. */
 export interface Exemptions {
   readonly fromShare: ReadonlyMap<number, number>;
-  /** An undo writes into the space that the room has left for it, which must not cost it its versions. */
-  readonly fromRoom: ReadonlyMap<number, number>;
+  /**
+   * Restored values reduce the free space, and so the limit on history. This fraction is exempt; otherwise an
+   * undo would evict the versions that it has yet to restore.
+   */
+  readonly fromFreeSpace: ReadonlyMap<number, number>;
 }
 
 export function exemptionsOf(model: Model): Exemptions {
   const stepBytes = stepBytesOf(model);
   const fromShare = new Map<number, number>();
-  const fromRoom = new Map<number, number>();
+  const fromFreeSpace = new Map<number, number>();
   for (const [id, { liveBytes, cohorts }] of sizesByKeyspace(model)) {
     const row = model.state.liveSizes.get(id) ?? emptySize;
     const missingBytes = Math.max(0, row.peakBytes - liveBytes);
@@ -79,9 +82,9 @@ export function exemptionsOf(model: Model): Exemptions {
     if (deletedBytes <= stepBytes || historyBytes === 0) continue;
     const restoredBytes = deletedBytes - missingBytes;
     fromShare.set(id, Math.min(1, deletedBytes / historyBytes));
-    fromRoom.set(id, roomShare * Math.min(1, restoredBytes / historyBytes));
+    fromFreeSpace.set(id, freeSpaceShare * Math.min(1, restoredBytes / historyBytes));
   }
-  return { fromShare, fromRoom };
+  return { fromShare, fromFreeSpace };
 }
 
 function stepBytesOf({ historyBudgets }: Model): number {

@@ -11,7 +11,7 @@ import { fairShare, targetShare, triggerShare } from "./cutoffs.ts";
 
 /** What keeps a window shorter than its keyspace asks for. */
 export type HistoryLimit =
-  | { readonly kind: "share" | "room"; readonly node: NodeId }
+  | { readonly kind: "share" | "free_space"; readonly node: NodeId }
   | { readonly kind: "shard"; readonly shard: GroupModel };
 
 export interface Forecast {
@@ -57,7 +57,7 @@ export function forecastWindows(model: Model): Map<number, Forecast> {
   for (const [node, budget] of model.historyBudgets) {
     const held = holdings.get(node) ?? new Map<number, Holding>();
     const bytesMax = keyspaceBytesMax([...held.values()], budget);
-    const kind = budget.shareBytes <= budget.roomBytes ? "share" : "room";
+    const kind = budget.shareBytes <= budget.freeSpaceLimitBytes ? "share" : "free_space";
     for (const [keyspace, { bytesPerMs, neededBytes }] of held)
       if (neededBytes > bytesMax) lower(keyspace, bytesMax / bytesPerMs, { kind, node });
   }
@@ -65,9 +65,12 @@ export function forecastWindows(model: Model): Map<number, Forecast> {
 }
 
 /** The size to which a node would shorten its largest keyspaces (R119); infinite if all fit. */
-function keyspaceBytesMax(holdings: readonly Holding[], { shareBytes, roomBytes }: HistoryBudget): number {
+function keyspaceBytesMax(
+  holdings: readonly Holding[],
+  { shareBytes, freeSpaceLimitBytes }: HistoryBudget,
+): number {
   const sizes = holdings.map(({ neededBytes }) => neededBytes);
-  const budgetBytes = Math.min(shareBytes, roomBytes);
+  const budgetBytes = Math.min(shareBytes, freeSpaceLimitBytes);
   const fits = sizes.reduce((sum, bytes) => sum + bytes, 0) <= triggerShare * budgetBytes;
   return fits ? Number.POSITIVE_INFINITY : fairShare(sizes, targetShare * budgetBytes);
 }

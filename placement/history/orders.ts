@@ -13,7 +13,7 @@ import { exemptionsOf } from "./deletions.ts";
 interface Demand {
   readonly forShare: Cutoffs;
   /** This needs a majority of a shard's voters, as the rejection of writes does (R36). */
-  readonly forRoom: Cutoffs;
+  readonly forFreeSpace: Cutoffs;
 }
 
 /** Orders the leaders to shorten the windows of their shards. It visits no shard while all budgets hold. */
@@ -22,9 +22,9 @@ export function* planShortenings(model: Model): Generator<[NodeId, Order]> {
   const exceeded = new Map([...model.historyBudgets].filter(([, budget]) => isExceeded(budget)));
   if (exceeded.size === 0) return;
   const demands = demandsOf(model, exceeded);
-  const affected = [...demands.values()].flatMap(({ forShare, forRoom }) => [
+  const affected = [...demands.values()].flatMap(({ forShare, forFreeSpace }) => [
     ...forShare.keys(),
-    ...forRoom.keys(),
+    ...forFreeSpace.keys(),
   ]);
   for (const group of new Set(affected)) {
     const shard = model.shards.get(group);
@@ -37,28 +37,28 @@ export function* planShortenings(model: Model): Generator<[NodeId, Order]> {
   }
 }
 
-function bindingLimits(budget: HistoryBudget): Pick<HistoryBudget, "shareBytes" | "roomBytes"> {
+function bindingLimits(budget: HistoryBudget): Pick<HistoryBudget, "shareBytes" | "freeSpaceLimitBytes"> {
   return {
     shareBytes: budget.isShareBinding ? budget.shareBytes : Number.POSITIVE_INFINITY,
-    roomBytes: budget.isRoomBinding ? budget.roomBytes : Number.POSITIVE_INFINITY,
+    freeSpaceLimitBytes: budget.isFreeSpaceBinding ? budget.freeSpaceLimitBytes : Number.POSITIVE_INFINITY,
   };
 }
 
 function isExceeded(budget: HistoryBudget): boolean {
-  const { shareBytes, roomBytes } = bindingLimits(budget);
-  return budget.usedBytes > triggerShare * Math.min(shareBytes, roomBytes);
+  const { shareBytes, freeSpaceLimitBytes } = bindingLimits(budget);
+  return budget.usedBytes > triggerShare * Math.min(shareBytes, freeSpaceLimitBytes);
 }
 
 function demandsOf(model: Model, budgets: ReadonlyMap<NodeId, HistoryBudget>): Map<NodeId, Demand> {
   const held = historiesOn(model, [...budgets.keys()]);
-  const { fromShare, fromRoom } = exemptionsOf(model);
+  const { fromShare, fromFreeSpace } = exemptionsOf(model);
   const demands = new Map<NodeId, Demand>();
   for (const [node, budget] of budgets) {
-    const { shareBytes, roomBytes } = bindingLimits(budget);
+    const { shareBytes, freeSpaceLimitBytes } = bindingLimits(budget);
     const shards = held.get(node) ?? [];
     const forShare = cutoffsFor(shards, shareBytes, model.wallMicros, fromShare);
-    const forRoom = cutoffsFor(shards, roomBytes, model.wallMicros, fromRoom);
-    demands.set(node, { forShare, forRoom });
+    const forFreeSpace = cutoffsFor(shards, freeSpaceLimitBytes, model.wallMicros, fromFreeSpace);
+    demands.set(node, { forShare, forFreeSpace });
   }
   return demands;
 }
@@ -85,12 +85,12 @@ function historiesOn(model: Model, nodes: readonly NodeId[]): Map<NodeId, ShardH
 function agreedCutoff({ id, descriptor }: GroupModel, demands: ReadonlyMap<NodeId, Demand>): number {
   const ofVoters = descriptor.replicas.filter(isVoter).map(({ nodeId }) => demands.get(nodeId));
   const forShare = ofVoters.map((demand) => demand?.forShare.get(id) ?? 0);
-  const forRoom = ofVoters.map((demand) => demand?.forRoom.get(id) ?? 0);
-  const ofMajority = forRoom.sort((a, b) => b - a)[Math.floor(forRoom.length / 2)] ?? 0;
-  const agreeing = forRoom.filter((micros) => micros >= ofMajority).length;
+  const forFreeSpace = ofVoters.map((demand) => demand?.forFreeSpace.get(id) ?? 0);
+  const ofMajority = forFreeSpace.sort((a, b) => b - a)[Math.floor(forFreeSpace.length / 2)] ?? 0;
+  const agreeing = forFreeSpace.filter((micros) => micros >= ofMajority).length;
   invariant(
     ofMajority === 0 || 2 * agreeing > ofVoters.length,
-    "history gives way for room only if a majority of the voters lacks it (R119)",
+    "history is pruned for free space only if a majority of the voters lacks it (R119)",
   );
   return Math.max(ofMajority, ...forShare);
 }

@@ -8,14 +8,14 @@ import { cohortsOf } from "./cohorts.ts";
 import { type HistoryBudget, type Model, settledAfterMs } from "./model.ts";
 import type { ReportedNode } from "./reports.ts";
 
-/** A disk's room is the most that it has had within this time, so that a brief shortage erases nothing. */
-const roomWindowMs = 30_000;
+/** The limit by free space is its maximum over this time, so that a brief shortage erases nothing. */
+const freeSpaceWindowMs = 30_000;
 /** History leaves this multiple of the low-space threshold free. Below it, garbage counts as used space. */
 const keptThresholds = 1.25;
 /** History takes half of the space that it could. A compaction or an undo needs the other half. */
-export const roomShare: number = 1 / 2;
+export const freeSpaceShare: number = 1 / 2;
 /** History may always take this share of the low-space threshold. Erasing less would free no useful space. */
-const roomShareMin = 1 / 16;
+const freeSpaceShareMin = 1 / 16;
 
 /** The sums over the nodes on one file system. */
 interface Disk {
@@ -29,8 +29,8 @@ interface Observed {
   readonly sinceMs: number;
   /** The largest size of its disk. Some file systems appear to shrink while others in their pool grow. */
   readonly totalBytes: number;
-  /** The samples of its room that no later one has reached, oldest and so largest first. */
-  readonly rooms: readonly { readonly atMs: number; readonly bytes: number }[];
+  /** The samples of its limit by free space that no later one has reached, oldest and so largest first. */
+  readonly limits: readonly { readonly atMs: number; readonly bytes: number }[];
 }
 
 /** Derives the budgets from the reports of one placement term. */
@@ -47,18 +47,18 @@ export class HistoryBudgetTracker {
       const { reported, liveness } = nodes.get(id) ?? {};
       if (reported === undefined || liveness !== "up") continue;
       const lowBytes = lowSpaceThresholdBytes(reported.diskTotalBytes, reported.diskMarginBytes);
-      const { sinceMs, totalBytes, rooms } = this.#observe(
+      const { sinceMs, totalBytes, limits } = this.#observe(
         id,
         reported,
-        roomOf(reported, disk, lowBytes),
+        freeSpaceLimitOf(reported, disk, lowBytes),
         nowMs,
       );
       const wouldHelp = reported.diskFreeBytes + disk.garbageBytes + disk.historyBytes > lowBytes;
       budgets.set(id, {
         usedBytes: used.get(id) ?? 0,
         shareBytes: Math.floor((totalBytes * diskShare) / disk.nodes),
-        roomBytes: Math.floor((rooms[0]?.bytes ?? 0) / disk.nodes),
-        isRoomBinding: wouldHelp && nowMs - sinceMs >= roomWindowMs,
+        freeSpaceLimitBytes: Math.floor((limits[0]?.bytes ?? 0) / disk.nodes),
+        isFreeSpaceBinding: wouldHelp && nowMs - sinceMs >= freeSpaceWindowMs,
         isShareBinding: reported.diskFreeBytes >= lowBytes && nowMs - sinceMs >= settledAfterMs,
       });
     }
@@ -66,26 +66,32 @@ export class HistoryBudgetTracker {
     return budgets;
   }
 
-  #observe(id: NodeId, reported: ReportedNode, roomBytes: number, nowMs: number): Observed {
+  #observe(id: NodeId, reported: ReportedNode, freeSpaceLimitBytes: number, nowMs: number): Observed {
     const before = this.#observed.get(id);
-    const larger = before?.rooms.filter(
-      ({ atMs, bytes }) => bytes > roomBytes && nowMs - atMs < roomWindowMs,
+    const larger = before?.limits.filter(
+      ({ atMs, bytes }) => bytes > freeSpaceLimitBytes && nowMs - atMs < freeSpaceWindowMs,
     );
     const observed = {
       sinceMs: before?.sinceMs ?? nowMs,
       totalBytes: Math.max(before?.totalBytes ?? 0, reported.diskTotalBytes),
-      rooms: [...(larger ?? []), { atMs: nowMs, bytes: roomBytes }],
+      limits: [...(larger ?? []), { atMs: nowMs, bytes: freeSpaceLimitBytes }],
     };
     this.#observed.set(id, observed);
     return observed;
   }
 }
 
-/** The result does not change as history grows or is deleted, so the maximum over time delays no trim. */
-function roomOf({ diskFreeBytes }: ReportedNode, disk: Disk, lowBytes: number): number {
+/**
+ * The bytes that history may occupy on this disk. Existing history counts as free space, so this limit is
+ * constant while history grows or is pruned, and taking its maximum over time delays no pruning.
+ */
+function freeSpaceLimitOf({ diskFreeBytes }: ReportedNode, disk: Disk, lowBytes: number): number {
   const spareBytes = diskFreeBytes - keptThresholds * lowBytes;
   const garbageBytes = spareBytes > 0 ? disk.garbageBytes : 0;
-  return Math.max(roomShareMin * lowBytes, roomShare * (spareBytes + garbageBytes + disk.historyBytes));
+  return Math.max(
+    freeSpaceShareMin * lowBytes,
+    freeSpaceShare * (spareBytes + garbageBytes + disk.historyBytes),
+  );
 }
 
 function historyBytesByNode(model: Pick<Model, "shards">): Map<NodeId, number> {

@@ -3,16 +3,15 @@
  * like live data: fewer shards would reach `history_keep_bytes`, and lose history, sooner.
  * @module
  */
-import { hasFeature, keepsHistory } from "#proto";
+import { keepsHistory } from "#proto";
 import type { GroupModel, Model } from "./model.ts";
 import { liveBytes } from "./report-changes.ts";
 
 /** A shard is nearly empty up to this share of `split_bytes`. */
 const nearlyEmptyShare = 1 / 8;
 
-export function isSizedByLiveData({ settings, state }: Model, { keyspace }: GroupModel): boolean {
-  const hasBudget = settings.history_disk_percent > 0 && hasFeature(state.cluster?.version, "historyBudget");
-  return hasBudget && keyspace !== undefined && keepsHistory(keyspace);
+export function isSizedByLiveData({ settings }: Model, { keyspace }: GroupModel): boolean {
+  return settings.history_disk_percent > 0 && keyspace !== undefined && keepsHistory(keyspace);
 }
 
 /** Whether the shard has little live data, whatever history it has. */

@@ -63,8 +63,15 @@ function changesLoad(model: Model, row: OperationRow): boolean {
   return coresOf(model, shard) >= outdatingShareMin * capacityCores;
 }
 
-/** The parts of the splits that have ended within `withinMs`. By default, those whose load is unknown. */
-export function newParts(model: Model, withinMs: number = splitMs, trigger?: "load"): Set<GroupId> {
+/**
+ * The shards that have resulted from the splits within `withinMs`, each parent included. By default, those
+ * whose load is unknown.
+ */
+export function recentSplitChildren(
+  model: Model,
+  withinMs: number = splitMs,
+  trigger?: "load",
+): Set<GroupId> {
   const parts = new Set<GroupId>();
   for (const row of model.state.operations.values()) {
     if (row.kind !== "split" || row.state !== "done" || ageOf(model, row) >= withinMs) continue;
@@ -78,5 +85,5 @@ export function newParts(model: Model, withinMs: number = splitMs, trigger?: "lo
 
 /** The parts of splits for load that still look idle. Balancing by count would move them into saturation. */
 export function unmeasuredParts(model: Model): Set<GroupId> {
-  return newParts(model, splitMs, "load");
+  return recentSplitChildren(model, splitMs, "load");
 }

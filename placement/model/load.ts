@@ -1,4 +1,4 @@
-import { hasFeature, type LoadReport, type NodeId } from "#proto";
+import { type Indivisibility, indivisibilityOf, type LoadReport, type NodeId } from "#proto";
 import type { GroupModel, Load, Model } from "./model.ts";
 
 /**
@@ -45,33 +45,29 @@ export function requestsPerSecond(load: Load | undefined): number {
   return (load?.writesPerSecond ?? 0) + (load?.readsPerSecond ?? 0);
 }
 
-/**
- * A measure that compares the loads of shards: their cores. Until every node reports its CPU, it is their
- * request rate, because the shards of a node that does not would look idle.
- */
-export function comparableLoadOf(model: Pick<Model, "nodes" | "state">, shard: GroupModel): number {
-  const isMeasured = hasFeature(model.state.cluster?.version, "cpuLoad");
-  return isMeasured ? coresOf(model, shard) : requestsPerSecond(loadOf(model, shard));
-}
-
 /** Below this share of a shard's requests, it does not matter whether a split divides its transactions. */
 const negligibleWriteShare = 0.02;
+
+interface Sampler {
+  readonly node: NodeId;
+  readonly splitHint: LoadReport["splitHint"];
+  readonly indivisible: Indivisibility | undefined;
+}
 
 /**
  * The node whose key sample decides a split by load, with what it has found. Only the leader sees which keys
  * are written together. If there are hardly any writes, the replica with the most requests has the best
  * sample.
  */
-export function samplingReplica(
-  model: Pick<Model, "nodes">,
-  shard: GroupModel,
-): ({ readonly node: NodeId } & Pick<LoadReport, "splitHint" | "indivisible">) | undefined {
+export function samplingReplica(model: Pick<Model, "nodes">, shard: GroupModel): Sampler | undefined {
   const loads = [...loadsByNode(model, shard)];
   const all = loadOf(model, shard);
   const isWritten = (all?.writesPerSecond ?? 0) > negligibleWriteShare * requestsPerSecond(all);
   if (!isWritten) loads.sort(([, a], [, b]) => requestsPerSecond(b) - requestsPerSecond(a));
   const [first] = loads;
-  return first && { ...first[1], node: first[0] };
+  if (first === undefined) return undefined;
+  const [node, load] = first;
+  return { node, splitHint: load.splitHint, indivisible: indivisibilityOf(load) };
 }
 
 /**
@@ -93,7 +89,7 @@ export function replicaLoads(
   const { writesPerSecond, readsPerSecond, splitHint } = lead;
   const { version } = lead.descriptor.epoch;
   const hint = splitHint === undefined ? {} : { splitHint };
-  // Older builds report only the leader's averages.
+  // The leader's averages stand in while its replica reports no load of this range version.
   const sustainedPerSecond = writesPerSecond + readsPerSecond;
   loads.set(leader.nodeId, { version, writesPerSecond, readsPerSecond, sustainedPerSecond, ...hint });
   for (const { nodeId, replicaId } of descriptor.replicas) {

@@ -83,7 +83,10 @@ export interface GroupModel {
 }
 
 /** Requests per second, and their CPU time. */
-export type Load = Omit<LoadReport, "version" | "splitHint" | "indivisible" | "unused">;
+export type Load = Omit<
+  LoadReport,
+  "version" | "splitHint" | "indivisible" | "indivisibleText" | "unused"
+>;
 
 /**
  * Shards that have the same keyspace, tier, leader's node and trouble, and replicas in the same roles and
@@ -161,9 +164,9 @@ export interface HistoryBudget {
   /** The limit by `history_disk_percent`; infinite without one. */
   readonly shareBytes: number;
   /** The limit by the disk's free space. */
-  readonly roomBytes: number;
-  /** `roomBytes` has been observed for long enough, and without history the disk would accept writes. */
-  readonly isRoomBinding: boolean;
+  readonly freeSpaceLimitBytes: number;
+  /** That limit has been observed for long enough, and without history the disk would accept writes. */
+  readonly isFreeSpaceBinding: boolean;
   /** The disk has been observed for some seconds, and is not low: a report of a full disk erases nothing. */
   readonly isShareBinding: boolean;
 }

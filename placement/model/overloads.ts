@@ -1,11 +1,13 @@
 /** Which nodes are overloaded, and for how long (R124). @module */
-import { hasFeature, type NodeCpu, type NodeId, type Tier, tiers } from "#proto";
+import { type NodeCpu, type NodeId, type Tier, tiers } from "#proto";
 import { tierOfNode } from "../state/tiers.ts";
 import type { Model, NodeModel } from "./model.ts";
 
-/** A node is saturated from this busy share of its capacity on. */
-export const saturatedShare = 0.8;
-/** A saturated node is overloaded if it is this many times as busy as its tier. */
+/**
+ * A node lacks headroom from this busy share on, averaged over ten seconds. The API calls that `saturation`.
+ */
+export const headroomLimitShare = 0.8;
+/** A node without headroom is overloaded if it is this many times as busy as its tier. */
 const overloadFactor = 1.15;
 /** A shard with less than this share of an overloaded node's capacity is not split for that node. */
 export const splitShareMin = 0.15;
@@ -33,17 +35,13 @@ export function meanBusyShare({ nodes, state }: Nodes, tier: Tier): number {
   return sum.capacityCores === 0 ? 0 : busyShareOf(sum);
 }
 
-/**
- * The overloaded nodes, each with the share of its capacity by which it exceeds the limit. There are none
- * until every node reports its CPU, because one that does not would look idle.
- */
+/** The overloaded nodes, each with the share of its capacity by which it exceeds the limit. */
 export function excessesOf(model: Nodes): Map<NodeId, number> {
   const excesses = new Map<NodeId, number>();
-  if (!hasFeature(model.state.cluster?.version, "cpuLoad")) return excesses;
   const limits = new Map(tiers.map((tier) => [tier, overloadFactor * meanBusyShare(model, tier)]));
   for (const [id, node] of model.nodes) {
     const cpu = node.settled ? cpuOf(node) : undefined;
-    if (cpu === undefined || busyShareOf(cpu) < saturatedShare) continue;
+    if (cpu === undefined || busyShareOf(cpu) < headroomLimitShare) continue;
     const excess = busyShareOf(cpu) - (limits.get(tierOfNode(model.state, id)) ?? 0);
     if (excess > 0) excesses.set(id, excess);
   }

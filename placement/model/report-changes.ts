@@ -7,6 +7,7 @@ import {
   type DeletedEdge,
   type HistoryReport,
   type HistoryShape,
+  indivisibilityOf,
   isSameEpoch,
   type LoadReport,
   noBytes,
@@ -101,7 +102,7 @@ function loadDiffers(previous: LoadReport | undefined, now: LoadReport | undefin
   if (previous === undefined || now === undefined) return previous !== now;
   return (
     previous.version !== now.version ||
-    previous.indivisible !== now.indivisible ||
+    indivisibilityOf(previous) !== indivisibilityOf(now) ||
     differsEnough(previous.writesPerSecond, now.writesPerSecond, 5) ||
     differsEnough(previous.readsPerSecond, now.readsPerSecond, 5) ||
     differsEnough(previous.missesPerSecond ?? 0, now.missesPerSecond ?? 0, 5) ||

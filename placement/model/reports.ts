@@ -1,16 +1,13 @@
-import type {
-  BootId,
-  DiskCondition,
-  GroupId,
-  IdempotencyReport,
-  NodeCpu,
-  NodeId,
-  NodeInfo,
-  NodeReport,
-  ReplicaReport,
-  RouteVersion,
-  ShardClocks,
-  Slowness,
+import {
+  type BootId,
+  conditionIn,
+  type GroupId,
+  type NodeCondition,
+  type NodeId,
+  type NodeInfo,
+  type NodeReport,
+  type ReplicaReport,
+  type RouteVersion,
 } from "#proto";
 import { stateDiffers } from "./report-changes.ts";
 
@@ -18,7 +15,7 @@ import { stateDiffers } from "./report-changes.ts";
 const clockSamples = 3;
 
 /** A node's latest reported state in this placement term. */
-export interface ReportedNode {
+export interface ReportedNode extends NodeCondition {
   readonly boot: BootId;
   readonly sequence: number;
   readonly info: NodeInfo;
@@ -29,20 +26,6 @@ export interface ReportedNode {
   readonly returnReport?: string | undefined;
   /** The latest offsets of its wall clock from the leader's monotonic clock, in µs, oldest first. */
   readonly clockOffsets: readonly number[];
-  readonly diskFreeBytes: number;
-  readonly diskTotalBytes: number;
-  readonly diskMarginBytes?: number | undefined;
-  readonly diskId?: string | undefined;
-  readonly garbageBytes?: number | undefined;
-  readonly bytes: number;
-  readonly fsyncP99Ms: number;
-  readonly ailment?: DiskCondition | undefined;
-  readonly cpu?: NodeCpu | undefined;
-  readonly slowness?: Slowness | undefined;
-  readonly natsDenial?: string | undefined;
-  readonly cachedBytes?: number | undefined;
-  readonly shardClocks?: ShardClocks | undefined;
-  readonly idempotency?: IdempotencyReport | undefined;
   readonly isStopping?: true | undefined;
   /** Why its store is damaged, although it still runs its replicas (R117). */
   readonly damage?: { readonly reason: string; readonly sinceMs: number } | undefined;
@@ -160,20 +143,7 @@ export class ReportStore {
       sinceMs: steady ? same.sinceMs : nowMs,
       returnReport: steady ? same.returnReport : returnReport,
       clockOffsets: [...(same?.clockOffsets ?? []), offset].slice(-clockSamples),
-      diskFreeBytes: report.diskFreeBytes,
-      diskTotalBytes: report.diskTotalBytes,
-      diskMarginBytes: report.diskMarginBytes,
-      diskId: report.diskId,
-      garbageBytes: report.garbageBytes,
-      bytes: report.bytes,
-      fsyncP99Ms: report.fsyncP99Ms,
-      ailment: report.ailment,
-      cpu: report.cpu,
-      slowness: report.slowness,
-      natsDenial: report.natsDenial,
-      cachedBytes: report.cachedBytes,
-      shardClocks: report.shardClocks,
-      idempotency: report.idempotency,
+      ...conditionIn(report),
       isStopping: report.isStopping,
       damage: isSameDamage ? previous?.damage : newDamage,
       routes: report.routes,

@@ -1,5 +1,4 @@
 import { expect, it } from "vitest";
-import { gates } from "#proto";
 import type { Model } from "../model/model.ts";
 import type { ReportedNode } from "../model/reports.ts";
 import { complete } from "../model/steps.ts";
@@ -90,15 +89,13 @@ it("a leader stays while it sends a snapshot", () => {
 });
 
 /** The shards whose leaders leave node 1, which leads three. The first has the requests, the last the CPU. */
-function transferredAt(version: number, leaderCores: number): number[] {
+function transferred(): number[] {
   const rates = [5_000, 1, 1];
   const model = modelOf(
     3,
     rates.map((rate, at) => ({ id: at + 1, on: [1, 2, 3], rate })),
   );
-  const defaultKeyspace = { partition: "hash", shards: 3, replicas: 3 } as const;
-  model.state.cluster = { id: "c", name: "test", createdMicros: 0, version, defaultKeyspace, secret: "" };
-  const cpu = { leaderCores, applyCores: 0, readCores: 0 };
+  const cpu = { leaderCores: 0.5, applyCores: 0, readCores: 0 };
   const load = { writesPerSecond: 1, readsPerSecond: 0, sustainedPerSecond: 1, cpu };
   Object.assign(model.shards.get(3) ?? {}, { load });
   const commands = complete(balanceLeaders(model));
@@ -106,9 +103,5 @@ function transferredAt(version: number, leaderCores: number): number[] {
 }
 
 it("the leader of the shard with the most CPU time stays", () => {
-  expect(transferredAt(gates.cpuLoad, 0.5)).toEqual([1, 2]);
-});
-
-it("until every node reports its CPU time, the leader of the shard with the most requests stays", () => {
-  expect(transferredAt(gates.cpuLoad - 1, 0)).toEqual([2, 3]);
+  expect(transferred()).toEqual([1, 2]);
 });

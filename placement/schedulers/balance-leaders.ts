@@ -1,6 +1,6 @@
 import { type NodeId, tiers } from "#proto";
 import { selectSample } from "../model/cohorts.ts";
-import { comparableLoadOf } from "../model/load.ts";
+import { coresOf } from "../model/load.ts";
 import { transferredForLoad } from "../model/load-moves.ts";
 import {
   type GroupModel,
@@ -114,7 +114,7 @@ function awaitsRequestedPlan({ state, nodes, nowMs, wallMicros }: Model): boolea
 
 /** A plan prefers the first shards. The transfer of a quiet one pauses few requests, and moves no load. */
 function quietFirst(model: Model, shards: readonly GroupModel[]): GroupModel[] {
-  const measured = shards.map((shard) => ({ shard, load: comparableLoadOf(model, shard) }));
+  const measured = shards.map((shard) => ({ shard, load: coresOf(model, shard) }));
   const mean = measured.reduce((sum, { load }) => sum + load, 0) / shards.length;
   const quiet: GroupModel[] = [];
   const busy: GroupModel[] = [];

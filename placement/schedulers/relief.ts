@@ -2,7 +2,7 @@ import type { GroupId, NodeId } from "#proto";
 import { canSplitForLoad, type LoadSplit } from "../checkers/splits.ts";
 import { selectPlanned } from "../model/cohorts.ts";
 import { coresOf } from "../model/load.ts";
-import { changingNodes, newParts } from "../model/load-moves.ts";
+import { changingNodes, recentSplitChildren } from "../model/load-moves.ts";
 import { isCaughtUp, isIdle, isSendingSnapshot, type Model, nameOf } from "../model/model.ts";
 import { cpuOf, meanBusyShare, splitShareMin } from "../model/overloads.ts";
 import { targetsInCooldown } from "../model/transfer-cooldowns.ts";
@@ -50,7 +50,7 @@ export class Relief {
     this.#failedTargets = targetsInCooldown(model);
     this.#changing = changingNodes(model);
     this.#hasRoomElsewhere = [...model.nodes.keys()].some((node) => cpu.node(node)?.isContended !== true);
-    const unknown = newParts(model);
+    const unknown = recentSplitChildren(model);
     this.sources = overloaded
       .filter((node) => !this.#changing.has(node))
       .sort((a, b) => cpu.busy(b) - cpu.busy(a) || a - b)

@@ -1,10 +1,10 @@
 /** Why a node is saturated, and what an operator can do about it. @module */
-import { type ApiType, hasFeature, indivisibleLoads, type NodeId } from "#proto";
+import { type ApiType, type Indivisibility, indivisibilityTexts, type NodeId } from "#proto";
 import { allowsOverloadSplits } from "../checkers/splits.ts";
 import { samplingReplica } from "../model/load.ts";
-import { newParts } from "../model/load-moves.ts";
+import { recentSplitChildren } from "../model/load-moves.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
-import { busyShareOf, cpuOf, excessesOf, saturatedShare, splitShareMin } from "../model/overloads.ts";
+import { busyShareOf, cpuOf, excessesOf, headroomLimitShare, splitShareMin } from "../model/overloads.ts";
 import { isOneSlot, isUnsplittable } from "../model/unsplittable.ts";
 import { type CpuLoads, coresOn, cpuLoadsOf } from "../planner/cpu-loads.ts";
 import { busiestShards, Relief } from "./relief.ts";
@@ -19,18 +19,12 @@ const contendedShareMin = 0.6;
 const samplingMs = 10_000;
 
 const oneKeyRemedy = "find the key with kvorum top, and cache it or divide it into several keys";
-const indivisible: ReadonlyMap<string | undefined, readonly [Saturation["cause"], remedy: string]> = new Map([
-  [indivisibleLoads.oneKey, ["one_key", oneKeyRemedy]],
-  [indivisibleLoads.oneSlot, ["one_key", oneKeyRemedy]],
-  [
-    indivisibleLoads.movingKeys,
-    ["ascending_keys", "use a hash keyspace, or start the keys with a varying part"],
-  ],
-  [
-    indivisibleLoads.relatedKeys,
-    ["related_keys", "give the keys that one transaction or list uses a common prefix"],
-  ],
-] as const);
+const remedies: Partial<Record<Indivisibility, readonly [Saturation["cause"], remedy: string]>> = {
+  one_key: ["one_key", oneKeyRemedy],
+  one_slot: ["one_key", oneKeyRemedy],
+  moving_keys: ["ascending_keys", "use a hash keyspace, or start the keys with a varying part"],
+  related_keys: ["related_keys", "give the keys that one transaction or list uses a common prefix"],
+};
 
 /** A list of nodes would otherwise repeat the work for each. */
 const known = new WeakMap<Model, ReadonlyMap<NodeId, Saturation>>();
@@ -43,17 +37,17 @@ export function saturationsOf(model: Model): ReadonlyMap<NodeId, Saturation> {
 }
 
 function diagnose(model: Model): Map<NodeId, Saturation> {
-  const saturated = [...model.nodes.values()].filter((node) => isSaturated(model, node));
+  const saturated = [...model.nodes.values()].filter((node) => lacksHeadroom(model, node));
   if (saturated.length === 0) return new Map();
   const overloaded = excessesOf(model);
   const diagnosis = new Diagnosis(model, new Relief(model, [...overloaded.keys()]));
   return new Map(saturated.map(({ row }) => [row.id, diagnosis.of(row.id, overloaded.has(row.id))]));
 }
 
-function isSaturated({ nowMs }: Model, node: NodeModel): boolean {
+function lacksHeadroom({ nowMs }: Model, node: NodeModel): boolean {
   const cpu = cpuOf(node);
   if (cpu === undefined || nowMs - (node.reported?.sinceMs ?? nowMs) < startMs) return false;
-  return busyShareOf(cpu) >= (cpu.isContended ? contendedShareMin : saturatedShare);
+  return busyShareOf(cpu) >= (cpu.isContended ? contendedShareMin : headroomLimitShare);
 }
 
 class Diagnosis {
@@ -80,14 +74,9 @@ class Diagnosis {
     const large = this.#largeShards(node);
     const obstacle = large.map((shard) => this.#obstacleIn(shard)).find((one) => one !== undefined);
     if (obstacle !== undefined) return obstacle;
-    if (!hasFeature(model.state.cluster?.version, "cpuLoad"))
-      return {
-        cause: "disabled",
-        detail: "no load moves while a node runs an older release: finish the upgrade",
-      };
     if (!isOverloaded)
       return { cause: "no_room", detail: "no other node of its tier has much more room: add nodes" };
-    const parts = newParts(model, samplingMs);
+    const parts = recentSplitChildren(model, samplingMs);
     if (large.some(({ id }) => parts.has(id)) || this.#relief.neededSplit(node) !== undefined)
       return this.#balancing();
     return this.#otherCause(node, large);
@@ -119,11 +108,11 @@ class Diagnosis {
   }
 
   #obstacleIn(shard: GroupModel): Saturation | undefined {
-    const reason = isOneSlot(shard)
-      ? indivisibleLoads.oneSlot
-      : samplingReplica(this.#model, shard)?.indivisible;
-    const [cause, remedy] = indivisible.get(reason) ?? [];
-    return cause && { cause, detail: `shard ${shard.id} cannot be split, because ${reason}: ${remedy}` };
+    const reason = isOneSlot(shard) ? "one_slot" : samplingReplica(this.#model, shard)?.indivisible;
+    if (reason === undefined) return undefined;
+    const [cause, remedy] = remedies[reason] ?? [];
+    const detail = `shard ${shard.id} cannot be split, because ${indivisibilityTexts[reason]}: ${remedy}`;
+    return cause && { cause, detail };
   }
 
   #otherCause(node: NodeId, [largest]: readonly GroupModel[]): Saturation {

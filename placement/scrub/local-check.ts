@@ -114,7 +114,7 @@ export class LocalCheck {
     };
     if (group === placementGroup)
       host().propose(group, encodeCommand({ name: "scrub.mark", check: id }), done);
-    else orders.markScrub?.(group, id, done);
+    else orders.markScrub(group, id, done);
   }
 
   #enter(check: Check, stage: Stage): void {

@@ -1,4 +1,13 @@
-import type { JoinReply, JoinRequest, NodeReport, Order, RegisterReply, ReportReply, Settings } from "#proto";
+import {
+  indivisibilityFields,
+  type JoinReply,
+  type JoinRequest,
+  type NodeReport,
+  type Order,
+  type RegisterReply,
+  type ReportReply,
+  type Settings,
+} from "#proto";
 import type { Command } from "../state/commands.ts";
 import type { Step } from "../state/records.ts";
 import type { Tables } from "../state/tables.ts";
@@ -90,10 +99,11 @@ export const nodeReports: readonly NodeReport[] = [
     replicas: [
       {
         ...replica,
-        load: { ...rates, cpu: { leaderCores: 0.5, applyCores: 0.25, readCores: 1 }, indivisible: "i" },
+        load: { ...rates, cpu: { leaderCores: 0.5, applyCores: 0.25, readCores: 1 }, indivisibleText: "i" },
       },
     ],
   },
+  { ...report, replicas: [{ ...replica, load: { ...rates, ...indivisibilityFields("one_key") } }] },
 ];
 
 const orders: readonly Order[] = [

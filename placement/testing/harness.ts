@@ -35,8 +35,8 @@ import { jobView, operationView } from "../admin/views/views.ts";
 import { type JoinOutcome, requestToJoin } from "../agent/join.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { Placement } from "../placement.ts";
+import { bootstrapNodeId, bootstrapReplica } from "../state/first-replica.ts";
 import type { KeyspaceSpec } from "../state/records.ts";
-import { bootstrapNodeId, bootstrapReplica } from "./sole-founder.ts";
 
 /**
  * Runs several nodes with real Raft hosts, transports and placement in one process, under a virtual clock.
@@ -144,7 +144,7 @@ export interface TestNode {
   removed?: string;
 }
 
-type OwnParts = Pick<PlacementDependencies, "info" | "capacity" | "shards" | "orders" | "routes">;
+type OwnParts = Pick<PlacementDependencies, "info" | "condition" | "shards" | "orders" | "routes">;
 
 /** Builds the dependencies that describe a node and its shards. */
 function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, routes: Routes): OwnParts {
@@ -158,7 +158,7 @@ function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, route
       startedAtMs: 1_700_000_000_000,
       supports: previousClusterVersion,
     },
-    capacity: () => ({ diskFreeBytes: 1e9, diskTotalBytes: 2e9, bytes: 100, fsyncP99Ms: 1 }),
+    condition: () => ({ diskFreeBytes: 1e9, diskTotalBytes: 2e9, bytes: 100, fsyncP99Ms: 1 }),
     shards: {
       descriptorOf: (group) => shards.get(group)?.descriptor,
       statsOf: (group) => {
@@ -172,6 +172,10 @@ function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, route
           ? undefined
           : { version, writesPerSecond: 1, readsPerSecond: 2, sustainedPerSecond: 3 };
       },
+      hasSizeLimit: () => false,
+      cutsOf: () => undefined,
+      historySerialOf: () => undefined,
+      historyOf: () => undefined,
       frozenOf: () => undefined,
       suggestSplit: (_group, _request, done) => done({ kind: "blocked", reason: "the shard is empty" }),
     },
@@ -179,6 +183,8 @@ function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, route
       initialRows: (shard) => (tx) =>
         tx.put("meta", groupRow(metaTags.shardState, shard.id), encode(descriptorFields(shard))),
       split: () => {},
+      shortenHistory: () => {},
+      markScrub: () => {},
       merge: () => {},
     },
     routes: {
@@ -273,9 +279,13 @@ export class PlacementHarness extends VirtualCluster<string> {
       ...base,
       ...ownPartsOf(name, shards, routes),
       clusterVersion: previousClusterVersion,
+      systemMicros: () => clock.wallMicros(),
+      steppedMs: () => 0,
       host: () => host,
       seeds: () => [...this.ids.values()].map(addressOf),
       events: {
+        onReportDue: () => {},
+        onMayWithdraw: () => {},
         onSettings: () => {},
         onClusterVersion: () => {},
         onNodeStatus: ({ membership, clockBad }) => {

@@ -129,6 +129,8 @@ const records = {
   },
   /** The round trips by which a node is much slower than its peers (R39). */
   Slowness: { roundTripMs: "uint", peersRoundTripMs: "uint" },
+  /** Why no boundary divides the load of a shard. */
+  Indivisibility: ["one_key", "one_slot", "moving_keys", "related_keys", "little_load"],
   /** The requests that one replica serves, whether it is the leader or not. */
   LoadReport: {
     /** The range version in which they were counted. */
@@ -145,8 +147,10 @@ const records = {
     unused: "number?",
     /** Absent from releases up to 0.9.0. */
     cpu: "ReplicaCpu?",
+    /** `indivisible` as a sentence, which is all that release 0.10.0 sends and reads. */
+    indivisibleText: "string?",
     /** Why a split by load would fail. Only a replica that takes much of a busy node's time checks that. */
-    indivisible: "string?",
+    indivisible: "Indivisibility?",
   },
   ReplicaReport: {
     group: "uint",
@@ -188,6 +192,7 @@ const records = {
     wallMicros: "uint",
     diskFreeBytes: "number",
     diskTotalBytes: "number",
+    /** The size of the node's data. */
     bytes: "number",
     fsyncP99Ms: "number",
     /** The version of the node's route table. */
@@ -359,6 +364,7 @@ export type HistoryShape = TypeOf<Schema, "HistoryShape">;
 export type ReplicaCpu = TypeOf<Schema, "ReplicaCpu">;
 export type NodeCpu = TypeOf<Schema, "NodeCpu">;
 export type Slowness = TypeOf<Schema, "Slowness">;
+export type Indivisibility = TypeOf<Schema, "Indivisibility">;
 export type LoadReport = TypeOf<Schema, "LoadReport">;
 export type ShardRates = Omit<LoadReport, "splitHint">;
 export type ReplicaReport = TypeOf<Schema, "ReplicaReport">;
@@ -368,13 +374,30 @@ export type Order = TypeOf<Schema, "Order">;
 export type NodeStatus = TypeOf<Schema, "NodeStatus">;
 export type ReportReply = TypeOf<Schema, "ReportReply">;
 
-/** Why no boundary divides the load of a shard. Placement derives its advice from these texts. */
-export const indivisibleLoads = {
-  oneKey: "nearly all of the load is on one key",
-  oneSlot: "nearly all of the load is on one slot",
-  movingKeys: "the load moves through the keys, and would stay in one shard",
-  relatedKeys: "a boundary would separate keys that the same requests use",
-} as const;
+/** The fields of a report that describe the node's disk, CPU, connections and caches. */
+const conditionFields = [
+  "diskFreeBytes",
+  "diskTotalBytes",
+  "diskMarginBytes",
+  "diskId",
+  "garbageBytes",
+  "bytes",
+  "fsyncP99Ms",
+  "ailment",
+  "cpu",
+  "slowness",
+  "natsDenial",
+  "cachedBytes",
+  "shardClocks",
+  "idempotency",
+] as const;
+
+export type NodeCondition = Pick<NodeReport, (typeof conditionFields)[number]>;
+
+/** Copies those fields, so that placement need not retain the report's lists. */
+export function conditionIn(report: NodeReport): NodeCondition {
+  return Object.fromEntries(conditionFields.map((field) => [field, report[field]])) as NodeCondition;
+}
 
 /** The requests per second that need the disk: writes, and reads that miss memory. */
 export function temperatureOf(load: Pick<LoadReport, "writesPerSecond" | "missesPerSecond">): number {

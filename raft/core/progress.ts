@@ -1,3 +1,4 @@
+import { invariant } from "#runtime";
 import { Inflights } from "./inflights.ts";
 import type { ProgressStatus } from "./types.ts";
 
@@ -85,6 +86,7 @@ export class Progress {
 
   /** Records an append of `entries` entries and `bytes` of data, starting at `next`. */
   sentEntries(entries: number, bytes: number): void {
+    invariant(this.state !== "Snapshot", "no append is sent while a snapshot is in flight");
     if (this.state === "Replicate") {
       if (entries > 0) {
         this.next += entries;

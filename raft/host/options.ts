@@ -26,10 +26,10 @@ export interface HostOptions {
   /** Whether this node is in the cold tier, where a slow disk is expected (R39). Defaults to never. */
   readonly isCold?: () => boolean;
   /**
-   * Whether this process uses nearly all CPU that it can get. Its delays then do not make it a slow node
+   * Whether this process uses most of the CPU that it can get. Its delays then do not make it a slow node
    * (R39). Called on every tick. Defaults to never.
    */
-  readonly isSaturated?: () => boolean;
+  readonly isCpuBound?: () => boolean;
   /** False until this node's clock was compared with another node's (R112). Defaults to always. */
   readonly isClockCompared?: () => boolean;
   readonly makeCore?: MakeCore;

@@ -1,4 +1,4 @@
-import { indivisibleLoads, type Partition, slotBytes } from "#proto";
+import { type Indivisibility, type Partition, slotBytes } from "#proto";
 import { boundaryBetween, sharedGroups } from "./key-groups.ts";
 import type { KeySpan } from "./load-sample.ts";
 
@@ -22,7 +22,7 @@ const tolerance = 0.25;
 
 export type LoadBoundaries =
   | { readonly kind: "at"; readonly boundaries: readonly string[] }
-  | { readonly kind: "blocked"; readonly reason: string };
+  | { readonly kind: "blocked"; readonly reason: Indivisibility };
 
 interface Candidate {
   readonly boundary: string;
@@ -37,14 +37,13 @@ export function loadBoundaries(
   ways: number,
   partition: Partition,
 ): LoadBoundaries {
-  if (spans.length < spansMin) return blocked("the shard has too little load to choose a boundary");
+  if (spans.length < spansMin) return blocked("little_load");
   const balanced = candidates(spans, partition).filter(
     ({ share }) => share >= partShareMin && 1 - share >= partShareMin,
   );
-  if (balanced.length === 0)
-    return blocked(partition === "hash" ? indivisibleLoads.oneSlot : indivisibleLoads.oneKey);
+  if (balanced.length === 0) return blocked(partition === "hash" ? "one_slot" : "one_key");
   const stable = balanced.filter(({ boundary }) => driftAt(spans, boundary) <= driftMax);
-  if (stable.length === 0) return blocked(indivisibleLoads.movingKeys);
+  if (stable.length === 0) return blocked("moving_keys");
   const chosen: Candidate[] = [];
   for (let part = 1; part < ways; part++) {
     const shareMin = (chosen.at(-1)?.share ?? 0) + partShareMin;
@@ -54,11 +53,11 @@ export function loadBoundaries(
     const best = nearest(allowed, part / ways, tolerance / ways);
     if (best !== undefined) chosen.push(best);
   }
-  if (chosen.length === 0) return blocked(indivisibleLoads.relatedKeys);
+  if (chosen.length === 0) return blocked("related_keys");
   return { kind: "at", boundaries: chosen.map(({ boundary }) => boundary) };
 }
 
-function blocked(reason: string): LoadBoundaries {
+function blocked(reason: Indivisibility): LoadBoundaries {
   return { kind: "blocked", reason };
 }
 

@@ -1,4 +1,4 @@
-import type { Partition, ShardDescriptor, ShardRates, Tier } from "#proto";
+import type { Indivisibility, Partition, ShardDescriptor, ShardRates, Tier } from "#proto";
 import type { Clock } from "#runtime";
 import { loadBoundaries } from "./load-boundaries.ts";
 import { LoadSample } from "./load-sample.ts";
@@ -56,7 +56,7 @@ export class ShardLoad {
   #sinceSecond = 0;
   #sample = new LoadSample();
   #verdict:
-    | { readonly sample: LoadSample; readonly atMs: number; readonly reason: string | undefined }
+    | { readonly sample: LoadSample; readonly atMs: number; readonly reason: Indivisibility | undefined }
     | undefined;
   /** Counts by second of the monotonic clock; seconds without a request are absent. */
   readonly #seconds = new Map<number, Second>();
@@ -102,7 +102,7 @@ export class ShardLoad {
   }
 
   /** Why no boundary divides the sampled requests, if that is so. A search takes milliseconds (R13). */
-  indivisibility(partition: Partition): string | undefined {
+  indivisibility(partition: Partition): Indivisibility | undefined {
     const { sample } = this;
     const nowMs = this.#clock.nowMs();
     if (this.#verdict?.sample !== sample || nowMs - this.#verdict.atMs >= averagedSeconds * 1000) {

@@ -1,6 +1,7 @@
 import {
   boundaryNear,
   compareBytes,
+  indivisibilityTexts,
   isInside,
   latin1Of,
   type Partition,
@@ -72,7 +73,7 @@ export function splitByLoad(
   const blocked = checkSplittable(shard, spec);
   if (blocked !== undefined) return blocked;
   const found = loadBoundaries(sampled, spec.ways, spec.partition);
-  if (found.kind === "blocked") return found;
+  if (found.kind === "blocked") return { kind: "blocked", reason: indivisibilityTexts[found.reason] };
   return suggestion(found.boundaries.map(bytesOfKey), shard, "the load is outside the shard's range");
 }
 

@@ -86,6 +86,6 @@ export function nodeHistoryView(
   const hasBudget = budget !== undefined && settings.history_disk_percent > 0;
   return {
     history_bytes: budget?.usedBytes ?? null,
-    history_budget_bytes: hasBudget ? Math.min(budget.shareBytes, budget.roomBytes) : null,
+    history_budget_bytes: hasBudget ? Math.min(budget.shareBytes, budget.freeSpaceLimitBytes) : null,
   };
 }

@@ -52,11 +52,11 @@ export class Health {
   #laggingSinceMs: number | undefined;
   /** Defined while the disk is slow for that reason. */
   #slowTablesUntilMs: number | undefined;
-  readonly #isSaturated: (() => boolean) | undefined;
+  readonly #isCpuBound: (() => boolean) | undefined;
   readonly #slowNode: SlowNode;
   #windowAtMs: number;
   /** Whether the process was saturated at any check of the current window of round trips. */
-  #wasSaturated = false;
+  #wasCpuBound = false;
 
   constructor(parts: {
     readonly engine: Engine;
@@ -67,7 +67,7 @@ export class Health {
     readonly timing: HostTiming;
     readonly limits: HostLimits;
     readonly isCold?: () => boolean;
-    readonly isSaturated?: () => boolean;
+    readonly isCpuBound?: () => boolean;
   }) {
     this.#engine = parts.engine;
     this.#clock = parts.clock;
@@ -84,7 +84,7 @@ export class Health {
     this.#spaceEveryMs = ticksPerSpace * tickMs;
     this.#syncsEveryMs = heartbeatsPerSyncs * heartbeatMs;
     this.#syncsAtMs = parts.clock.nowMs();
-    this.#isSaturated = parts.isSaturated;
+    this.#isCpuBound = parts.isCpuBound;
     this.#slowNode = new SlowNode(parts.timing.slowRoundTripMs);
     this.#windowAtMs = parts.clock.nowMs();
   }
@@ -136,12 +136,12 @@ export class Health {
   }
 
   #checkRoundTrips(nowMs: number): boolean {
-    this.#wasSaturated ||= this.#isSaturated?.() ?? false;
+    this.#wasCpuBound ||= this.#isCpuBound?.() ?? false;
     if (nowMs - this.#windowAtMs < heartbeatsPerWindow * this.#heartbeatMs) return false;
     this.#windowAtMs = nowMs;
     const wasSlow = this.slowness !== undefined;
-    this.#slowNode.sample(this.#liveness.takeRoundTrips(this.#cold), this.#wasSaturated);
-    this.#wasSaturated = false;
+    this.#slowNode.sample(this.#liveness.takeRoundTrips(this.#cold), this.#wasCpuBound);
+    this.#wasCpuBound = false;
     const { slowness } = this;
     if ((slowness !== undefined) === wasSlow) return false;
     if (slowness === undefined) this.#logger.info({}, "node is no longer slower than its peers");

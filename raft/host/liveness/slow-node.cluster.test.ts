@@ -127,12 +127,12 @@ describe("R39: a node that is much slower than its peers", () => {
   });
 
   it("is not marked while its own work saturates its CPU", () => {
-    let isSaturated = true;
-    const c = new LoadedCluster({ isSaturated: (node) => node === 1 && isSaturated });
+    let isCpuBound = true;
+    const c = new LoadedCluster({ isCpuBound: (node) => node === 1 && isCpuBound });
     c.pauseRepeatedly(1, 300, 500);
     expectNoneSlow(c);
     expect(c.leads(1)).toBe(true);
-    isSaturated = false;
+    isCpuBound = false;
     untilEvicted(c, 1);
   });
 });
@@ -178,7 +178,7 @@ describe("R39: no node is slow", () => {
   });
 
   it("if both peers of a healthy node are saturated", () => {
-    const c = new LoadedCluster({ isSaturated: (node) => node !== 3 });
+    const c = new LoadedCluster({ isCpuBound: (node) => node !== 3 });
     for (const node of [1, 2]) c.pauseRepeatedly(node, 300, 400 + 70 * node);
     expectNoneSlow(c);
   });

@@ -56,7 +56,7 @@ const windowsToForget = 450;
 export class SlowNode {
   readonly #slowMs: number;
   #windows = 0;
-  #history: { readonly roundTripMs: number; readonly isSaturated: boolean }[] = [];
+  #history: { readonly roundTripMs: number; readonly isCpuBound: boolean }[] = [];
   #report: RoundTripReport | undefined;
   #slowness: Slowness | undefined;
   /** Consecutive windows that contradict the current state. */
@@ -80,14 +80,14 @@ export class SlowNode {
 
   /**
    * Records one window.
-   * @param isSaturated - this node's own work used all of its CPU during the window. Such a window never
+   * @param isCpuBound - this node's own work used most of its CPU during the window. Such a window never
    *   makes it slow, because its leaders would saturate the next node in turn.
    */
-  sample({ roundTripsMs, reports }: RoundTripWindow, isSaturated: boolean): void {
+  sample({ roundTripsMs, reports }: RoundTripWindow, isCpuBound: boolean): void {
     this.#windows += 1;
     if (this.#windows <= startWindows) return;
     const windowMs = highest(roundTripsMs, (roundTripsMs.length >> 1) + 1) ?? 0;
-    this.#history = [...this.#history, { roundTripMs: windowMs, isSaturated }].slice(-historyWindows);
+    this.#history = [...this.#history, { roundTripMs: windowMs, isCpuBound }].slice(-historyWindows);
     const allMs = this.#history.map(({ roundTripMs }) => roundTripMs);
     const lastMs = allMs.slice(-recentWindows);
     const recentMs = highest(lastMs, judgedRank - 1);
@@ -100,7 +100,7 @@ export class SlowNode {
 
   /** @returns the comparison by which this node is slow, if any */
   #compare(peers: RoundTripReport): Slowness | undefined {
-    const countedMs = this.#history.map(({ roundTripMs, isSaturated }) => (isSaturated ? 0 : roundTripMs));
+    const countedMs = this.#history.map(({ roundTripMs, isCpuBound }) => (isCpuBound ? 0 : roundTripMs));
     const steadyMs = highest(countedMs.slice(-steadyWindows), steadyWindows) ?? 0;
     const repeatedMs = highest(countedMs.slice(-recentWindows), judgedRank) ?? 0;
     return [

@@ -76,7 +76,7 @@ export interface HostClusterOptions {
   readonly tap?: (node: NodeId, transport: Transport) => Transport;
   /** Makes the clock of a starting host and its transport. By default they use the cluster's. */
   readonly makeClock?: (node: NodeId, world: Clock) => Clock;
-  readonly isSaturated?: (node: NodeId) => boolean;
+  readonly isCpuBound?: (node: NodeId) => boolean;
   readonly isCold?: (node: NodeId) => boolean;
 }
 
@@ -148,7 +148,7 @@ export abstract class HostCluster<Options extends HostClusterOptions> extends Vi
       timing: defaultTiming,
       limits: { ...defaultLimits, ...this.options.limits },
       onFatal: (error) => this.fatal.set(node, error),
-      isSaturated: () => this.options.isSaturated?.(node) ?? false,
+      isCpuBound: () => this.options.isCpuBound?.(node) ?? false,
       isCold: () => this.options.isCold?.(node) ?? false,
       ...own,
     });

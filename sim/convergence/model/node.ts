@@ -3,7 +3,9 @@ import {
   addressOf,
   type DiskCondition,
   type GroupId,
-  indivisibleLoads,
+  indivisibilityFields,
+  indivisibilityTexts,
+  type NodeCondition,
   type NodeCpu,
   type NodeId,
   placementGroup,
@@ -156,6 +158,8 @@ export class ModelledNode implements Site {
       clusterId,
       nodeId: this.id,
       boot: endpoint.boot,
+      systemMicros: () => endpoint.clock.wallMicros(),
+      steppedMs: () => 0,
       host: () => host,
       engine: world.log.engine,
       transport: endpoint,
@@ -172,16 +176,20 @@ export class ModelledNode implements Site {
         startedAtMs: Math.floor(world.clock.wallMicros() / 1000),
       },
       clusterVersion: build.supports,
-      capacity: () => this.#measure(),
+      condition: () => this.#measure(),
       shards: this.#shardReporter(),
       orders: {
         initialRows: () => () => {},
         split: (id, split, done) => host.commit(id, (group) => applySplit(world, group, split), done),
+        shortenHistory: () => {},
+        markScrub: () => {},
         merge: (id, step, done) => host.commit(id, (group) => applyMergeStep(world, group, step), done),
       },
       routes: world.routes.subscribe(endpoint),
       seeds: () => (world.groups.get(placementGroup)?.on ?? [1]).map(addressOf),
       events: {
+        onReportDue: () => {},
+        onMayWithdraw: () => {},
         onSettings: () => {},
         onClusterVersion: () => {},
         onNodeStatus: () => world.clock.soon(() => this.#updateGroups()),
@@ -190,7 +198,7 @@ export class ModelledNode implements Site {
     };
   }
 
-  #measure(): ReturnType<PlacementDependencies["capacity"]> {
+  #measure(): NodeCondition {
     const { freeBytes, diskBytes, bytes } = this;
     const space = freeSpaceLevelOf({ freeBytes, totalBytes: diskBytes }, this.#space);
     if (space !== this.#space) this.#world.clock.soon(() => this.#updateGroups());
@@ -200,7 +208,7 @@ export class ModelledNode implements Site {
       diskTotalBytes: diskBytes,
       bytes,
       fsyncP99Ms: 1,
-      ailment: this.condition,
+      ...(this.condition && { ailment: this.condition }),
       cpu: this.#measureCpu(),
     };
   }
@@ -225,9 +233,7 @@ export class ModelledNode implements Site {
       readsPerSecond: served.reads,
       sustainedPerSecond: served.sustained,
       cpu: demandOf({ ...served, cost: served.cost / Math.max(filledMin, served.filled) }),
-      ...(this.#world.groups.get(replica.group.id)?.load.isOneKey && {
-        indivisible: indivisibleLoads.oneKey,
-      }),
+      ...(this.#world.groups.get(replica.group.id)?.load.isOneKey && indivisibilityFields("one_key")),
     };
   }
 
@@ -243,10 +249,14 @@ export class ModelledNode implements Site {
         const replica = replicas.get(id);
         return replica && this.ratesOf(replica);
       },
+      hasSizeLimit: () => false,
+      cutsOf: () => undefined,
+      historySerialOf: () => undefined,
+      historyOf: () => undefined,
       frozenOf: (id) => replicas.get(id)?.group.frozen,
       suggestSplit: (id, request, done) => {
         if (request.by === "load" && this.#world.groups.get(id)?.load.isOneKey === true)
-          return done({ kind: "blocked", reason: indivisibleLoads.oneKey });
+          return done({ kind: "blocked", reason: indivisibilityTexts.one_key });
         const descriptor = replicas.get(id)?.descriptor;
         const boundaries = descriptor === undefined ? [] : splitKeys(descriptor, request);
         done(
