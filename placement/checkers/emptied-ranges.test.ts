@@ -67,7 +67,7 @@ it.each<[string, Spec[], string]>([
 ])("R121: the quiet parts of a split by load %s", (_, specs, want) => {
   const small = { keys: 1_000, bytes: size / 5, versionBytes: 1 };
   const model = pair(specs.map((spec) => ({ ...small, ...spec })));
-  for (const id of [2, 3, 4]) Object.assign(model.nodes.get(id)!, { usable: false });
+  for (const id of [2, 3, 4]) Object.assign(model.nodes.get(id)!, { usable: false, clockBad: true });
   expect(decisionOf(model)).toBe("none");
   expect(decisionOf({ ...model, quietParts: new Set([2]) })).toBe(want);
 });

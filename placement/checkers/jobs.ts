@@ -3,7 +3,6 @@ import { plural } from "#runtime";
 import { lacksSuccessor, whyNoQuorum, whyNoTarget } from "../model/absence.ts";
 import { countShards, isOn, selectOn, shardsWhere } from "../model/cohorts.ts";
 import {
-  ageOf,
   type Checker,
   type GroupModel,
   isCaughtUp,
@@ -13,7 +12,7 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { isAutomatic, isRepairRunning, priorities, priorityOf } from "../model/priority.ts";
-import { hasJustLeft } from "../model/transfer-cooldowns.ts";
+import { failureCooldownMs, hasJustLeft, recentOperations } from "../model/cooldowns.ts";
 import {
   beginMove,
   beginSplit,
@@ -23,7 +22,7 @@ import {
   wasPreempted,
 } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
-import { applyWaitingMoves, buildLayout, failureCooldownMs } from "../planner/build-layout.ts";
+import { applyWaitingMoves, buildLayout } from "../planner/build-layout.ts";
 import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
 import { evacuate } from "../planner/replica-moves.ts";
 import type { Command } from "../state/commands.ts";
@@ -36,8 +35,6 @@ import { drawbackOf, replan, type StaleTask } from "./replan.ts";
 export const transfersMax = 8;
 /** The most tasks that a pass ends without an operation. Each rewrites the row that holds all tasks. */
 const settlementsMax = 64;
-/** The delay before a decommission retries a failed move. It is short, because an operator is waiting. */
-const decommissionCooldownMs = 15_000;
 
 /** Advances every running job: starts the tasks that can start, and finishes the jobs that are complete. */
 export const checkJobs: Checker = (model) => {
@@ -114,11 +111,9 @@ function isMovingJobRunning(model: Model): boolean {
 export function isBalancingPaused(model: Model): boolean {
   if (!model.settings.rebalance_enabled || isMovingJobRunning(model) || isRepairRunning(model)) return true;
   // A change of the replica count could add a replica on the node that balancing has just relieved of it.
-  return [...model.state.operations.values()].some((row) => {
-    if (row.kind !== "replica_count") return false;
-    const awaitsRetry = row.state === "failed" && ageOf(model, row) < failureCooldownMs;
-    return row.state === "running" || awaitsRetry;
-  });
+  return recentOperations(model, "replicas", failureCooldownMs).some(
+    ({ row }) => row.kind === "replica_count" && (row.state === "running" || row.state === "failed"),
+  );
 }
 
 /** Like all background balancing, an automatic rebalance gives way to the operator and to R106. */
@@ -337,7 +332,7 @@ function planRemainingMoves(model: Model, job: JobRow): Command[] {
   if (shardsWhere(model, isOn([node])).every((shard) => waiting.has(shard.id))) return [];
   const layout = buildLayout(model, {
     background: true,
-    cooldownMs: decommissionCooldownMs,
+    work: "decommissionedReplica",
     usesSpareSpace: true,
     select: () => selectOn(model, [node]),
   });

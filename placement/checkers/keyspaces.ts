@@ -8,7 +8,7 @@ import {
   nameOf,
   unsteadyShards,
 } from "../model/model.ts";
-import { obstacleText, unusableNodes } from "../model/obstacles.ts";
+import { Eligibility, obstacleText, targetsFor } from "../model/eligibility.ts";
 import { isNearlyFull } from "../planner/disks.ts";
 import { countHosts, type Located, needsDistinctHosts } from "../planner/failure-domains.ts";
 import { type Site, spreadShards } from "../planner/initial-placement.ts";
@@ -92,7 +92,7 @@ export function planKeyspace(
     spec.keyspace === defaultKeyspace ? 0 : countVacancies(model, sites, spec.replicas, distinctHosts);
   const holders = spreadShards(sites, spec.shards, spec.replicas - missing, { existing, distinctHosts });
   if (holders === undefined) {
-    const unusable = unusableNodes(model);
+    const unusable = new Eligibility(model).obstaclesTo("any");
     const cause = unusable.length === 0 ? "" : `, because ${obstacleText(unusable)}`;
     if (sites.length >= spec.replicas)
       return `keyspace ${spec.keyspace} needs ${plural(spec.replicas, "host")}, but the available nodes are on ${countHosts(sites)}${cause}`;
@@ -110,7 +110,7 @@ export function planKeyspace(
     .map((site) => nameOf(model, site.id))
     .join(", ");
   const later =
-    missing === 0 ? "" : `; ${missing} will follow, because ${obstacleText(unusableNodes(model))}`;
+    missing === 0 ? "" : `; ${missing} will follow, because ${obstacleText(new Eligibility(model).obstaclesTo("any"))}`;
   const reason = `keyspace ${keyspace}: ${plural(spec.shards, "shard")} with ${plural(replicas, "replica")}${spec.shards === 1 ? "" : " each"} on ${names}${later}`;
   const own = spec.ownReplicas === true ? ({ ownReplicas: true } as const) : {};
   const history = historyMs === 0 ? {} : { historyMs };
@@ -146,7 +146,8 @@ function usableSites(model: Model, replicas: number): Site[] {
     for (const { nodeId } of descriptor.replicas) counts.set(nodeId, (counts.get(nodeId) ?? 0) + 1);
   }
   const usable = [...model.nodes.values()].filter((node) => node.usable);
-  const healthy = usable.filter((node) => node.reported?.ailment === undefined);
+  const targets = targetsFor(model, "replica");
+  const healthy = usable.filter(({ row }) => targets.has(row.id));
   const isEnough =
     countHosts(healthy.map(({ row }) => row)) >= Math.min(replicas, countHosts(usable.map(({ row }) => row)));
   return (isEnough && healthy.length >= replicas ? healthy : usable).map(({ row }) => ({

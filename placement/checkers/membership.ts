@@ -1,5 +1,6 @@
 import type { NodeId } from "#proto";
 import { plural } from "#runtime";
+import { targetsFor } from "../model/eligibility.ts";
 import {
   type Checker,
   isExpectedBack,
@@ -123,10 +124,9 @@ function chooseVoters(model: Model, voters: readonly NodeId[], without?: NodeId)
   const kept = rowsOf(
     voters.filter(stays).sort((a, b) => Number(b === leader) - Number(a === leader) || a - b),
   );
+  const targets = targetsFor(model, "placementReplica");
   const fresh = [...model.nodes.values()]
-    // A learner without space fails at once, and would be added again without end.
-    .filter((node) => node.reported?.ailment !== "no_space")
-    .filter((node) => node.usable && !voters.includes(node.row.id) && node.row.id !== without)
+    .filter((node) => targets.has(node.row.id) && !voters.includes(node.row.id) && node.row.id !== without)
     .map((node) => node.row);
   const all = [...model.nodes.values()].map((node) => node.row);
   const chosen: Located[] = [];

@@ -6,7 +6,8 @@ import { equalBytes, type GroupId, keepsHistory, type NodeId } from "#proto";
 import { invariant } from "#runtime";
 import { triggerShare } from "../history/cutoffs.ts";
 import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
-import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
+import { recentOperations } from "../model/cooldowns.ts";
+import { bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
 import { boundaryOf, quietSinceElectionMsMin, shareOfSplitLoad } from "../model/quiet-parts.ts";
 import { automatic, beginMerge, beginSplit, splitAt } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
@@ -69,7 +70,7 @@ const quietParts: Policy = {
   adjective: "no longer busy after a split by load",
   concurrentMax: emptyShards.concurrentMax,
   accepts: (_, { lead, descriptor }) => lead?.descriptor.epoch.version === descriptor.epoch.version,
-  // An election also restarts the cooldown. The quiet time keeps a new boundary for longer.
+  // The quiet time keeps a new boundary for longer.
   cooldownMs: (operation) => Math.min(emptiedShards.cooldownMs(operation), quietSinceElectionMsMin),
   prepare(model, first, second) {
     if (model.quietParts?.has(second.id) !== true || !fitInOneShard(model, first, second))
@@ -216,9 +217,8 @@ function exceedsBudget({ settings, historyBudgets }: Model, node: NodeId, { lead
 
 function shardsInCooldown(model: Model, policy: Policy): Set<GroupId> {
   const coolingDown = new Set<GroupId>();
-  for (const row of model.state.operations.values()) {
-    if (row.kind !== "split" && row.kind !== "merge") continue;
-    if (row.state !== "running" && ageOf(model, row) >= policy.cooldownMs(row)) continue;
+  for (const { row, ageMs } of recentOperations(model, "boundaries")) {
+    if (row.state !== "running" && ageMs >= policy.cooldownMs(row)) continue;
     coolingDown.add(row.group);
     if (row.target !== undefined) coolingDown.add(row.target);
     for (const step of row.steps)

@@ -10,8 +10,6 @@ import { lowest } from "../planner/rank.ts";
 import { evacuateInSteps } from "../planner/replica-moves.ts";
 import type { Command } from "../state/commands.ts";
 
-/** The delay before a failed repair is retried. It is short, because one more failure may cost the quorum. */
-const repairCooldownMs = 5_000;
 /** A node takes over copies from a busy one up to this multiple of the mean load of the possible targets. */
 const overflowLoadMax = 1.25;
 
@@ -20,9 +18,9 @@ export function* checkRepair(model: Model): Steps<Command[]> {
   const dead = deadNodes(model);
   if (dead.size === 0) return [];
   const selection = selectSample(model, isOn([...dead]));
-  const options = { background: true, cooldownMs: repairCooldownMs, leaving: dead, select: () => selection };
-  for (const allowSlowDisks of [false, true]) {
-    const layout = yield* layoutInSteps(model, { ...options, allowSlowDisks });
+  const options = { background: true, leaving: dead, select: () => selection };
+  for (const work of ["repairedReplica", "lastResortReplica"] as const) {
+    const layout = yield* layoutInSteps(model, { ...options, work });
     yield;
     const { moves, stuck } = yield* evacuateInSteps(layout, dead, Number.POSITIVE_INFINITY);
     if (moves.length > 0 || stuck.length === 0)

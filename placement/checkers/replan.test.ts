@@ -30,6 +30,7 @@ const faults = {
   slow: { reported: { ...disk, ailment: "slow_disk" } },
   silent: silentFor(20_000),
   skewed: { usable: false, clockBad: true },
+  damaged: { usable: false, damage: "a table is corrupt" },
   draining: { usable: false, row: { membership: "draining" } },
   leaving: { usable: false, row: { membership: "decommissioning" } },
   "in another replica's zone": { row: { labels: { zone: "a" } } },

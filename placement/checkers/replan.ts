@@ -2,7 +2,8 @@
 import type { NodeId } from "#proto";
 import { restartGraceMs, whyNoTarget } from "../model/absence.ts";
 import { selectPlanned } from "../model/cohorts.ts";
-import { ageOf, bytesOf, type GroupModel, type Model, nameOf } from "../model/model.ts";
+import { recentOperations } from "../model/cooldowns.ts";
+import { bytesOf, type GroupModel, type Model, nameOf } from "../model/model.ts";
 import { beginMove } from "../operators/create.ts";
 import type { MoveLimiter } from "../operators/move-limiter.ts";
 import { applyWaitingMoves, buildLayout } from "../planner/build-layout.ts";
@@ -11,6 +12,7 @@ import { conflictsWith } from "../planner/failure-domains.ts";
 import type { Layout, LayoutShard } from "../planner/layout.ts";
 import { isUseful } from "../planner/replica-moves.ts";
 import type { Command } from "../state/commands.ts";
+import { subjects } from "../state/recent-moves.ts";
 import type { JobRow, Task } from "../state/records.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 
@@ -87,8 +89,8 @@ function redirectReason(model: Model, { task, why }: StaleTask, to: NodeId): str
 
 /** Whether the job runs an operation, or did so recently. Until then, its waiting tasks delay nothing. */
 function isActive(model: Model, { id }: JobRow): boolean {
-  return [...model.state.operations.values()].some(
-    (row) => row.job === id && (row.state === "running" || ageOf(model, row) < restartGraceMs),
+  return subjects.some((subject) =>
+    recentOperations(model, subject, restartGraceMs).some(({ row }) => row.job === id),
   );
 }
 

@@ -4,6 +4,7 @@
  * @module
  */
 import { isVacancy, type NodeId, type ReplicaDescriptor } from "#proto";
+import { targetsFor } from "../model/eligibility.ts";
 import { type GroupModel, isJoint, isVoter, type Model, titleOf } from "../model/model.ts";
 import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
 import type { ScrubRow } from "../state/records.ts";
@@ -80,13 +81,14 @@ function mismatchText(group: GroupModel): string {
   return `the replicas of ${titleOf(group)} differ, and this store may have the right copy: ${advice}`;
 }
 
-function hasSpareNode({ nodes }: Model, voters: readonly ReplicaDescriptor[]): boolean {
-  const all = [...nodes.values()];
+function hasSpareNode(model: Model, voters: readonly ReplicaDescriptor[]): boolean {
+  const all = [...model.nodes.values()];
+  const targets = targetsFor(model, "replica");
   const holders = all.filter(({ row }) => voters.some(({ nodeId }) => nodeId === row.id));
   const staying = holders.filter(({ isWithdrawn }) => !isWithdrawn).map(({ row }) => row);
   const rows = all.map(({ row }) => row);
   const isStrict = needsDistinctHosts(rows, voters.length);
   return all
-    .filter((node) => node.usable && node.reported?.ailment === undefined && !holders.includes(node))
+    .filter((node) => targets.has(node.row.id) && !holders.includes(node))
     .some(({ row }) => !(isStrict && sharesHost(row, staying)));
 }

@@ -1,8 +1,9 @@
 import { equalBytes, isSameEpoch, type LeadReport, type ShardDescriptor } from "#proto";
+import { type RecentOperation, recentOperations } from "../model/cooldowns.ts";
 import { isSizedByLiveData } from "../model/live-sizes.ts";
 import { coresOf, loadOf, samplingReplica, usableNodes } from "../model/load.ts";
 import { recentSplitChildren } from "../model/load-moves.ts";
-import { ageOf, type Checker, type GroupModel, isIdle, type Model, unsteadyShards } from "../model/model.ts";
+import { type Checker, type GroupModel, isIdle, type Model, unsteadyShards } from "../model/model.ts";
 import { liveBytes } from "../model/report-changes.ts";
 import { isUnsplittable } from "../model/unsplittable.ts";
 import { automatic, beginSplit, splitAt } from "../operators/create.ts";
@@ -12,7 +13,7 @@ import type { OperationRow, Step } from "../state/records.ts";
 /** The maximum number of concurrent splits. Each one opens a new group on every node of the shard. */
 const splitsMax = 4;
 /** The delay before a failed split is retried. */
-const failureCooldownMs = 300_000;
+const retryMs = 300_000;
 /** The delay before a shard whose load could not be divided is examined again. */
 const loadCooldownMs = 60_000;
 /**
@@ -80,7 +81,8 @@ function splitStep({ steps }: OperationRow): Extract<Step, { kind: "split" }> | 
 /** Splits shards that have grown beyond `split_bytes`, and busy shards whose load other nodes could take. */
 export const checkSplits: Checker = (model) => {
   const { split_qps: rateMax } = model.settings;
-  const splits = [...model.state.operations.values()].filter((row) => row.kind === "split");
+  const splits = recentSplits(model);
+  const failed = splits.filter(({ row }) => row.state === "failed");
   const commands: Command[] = [];
   const busy: GroupModel[] = [];
   for (const shard of model.shards.values()) {
@@ -89,12 +91,11 @@ export const checkSplits: Checker = (model) => {
     const isLarge = bySize !== undefined;
     if (!isLarge && sustainedRate(model, shard) <= rateMax) continue;
     if (!isIdle(shard)) continue;
-    if (isUnsplittable(shard) || splits.some((row) => postpones(model, row, shard, isLarge))) continue;
+    if (isUnsplittable(shard) || failed.some((split) => postpones(split, shard, isLarge))) continue;
     if (isLarge) commands.push(automatic(bySize, "size"));
     else if (samplingReplica(model, shard)?.indivisible === undefined) busy.push(shard);
   }
-  if (busy.length > 0 && !splits.some((row) => hasResetRates(model, row)))
-    commands.push(...splitsByLoad(model, busy));
+  if (busy.length > 0 && !splits.some(hasResetRates)) commands.push(...splitsByLoad(model, busy));
   return commands.slice(0, startableSplits(model));
 };
 
@@ -153,9 +154,7 @@ function beginLoadSplit({ shard, nodeShares, reason }: LoadSplit): Command {
 export function canSplitForLoad(model: Model, shard: GroupModel): boolean {
   if (isUnsplittable(shard) || recentSplitChildren(model, averagedMs).has(shard.id)) return false;
   if (!allowsOverloadSplits(model) || samplingReplica(model, shard)?.indivisible !== undefined) return false;
-  return ![...model.state.operations.values()].some(
-    (row) => row.kind === "split" && postpones(model, row, shard, false),
-  );
+  return !recentSplits(model).some((split) => postpones(split, shard, false));
 }
 
 export function allowsOverloadSplits({ settings }: Model): boolean {
@@ -171,16 +170,20 @@ function sustainedRate(model: Model, shard: GroupModel): number {
   return loadOf(model, shard)?.sustainedPerSecond ?? 0;
 }
 
-function hasResetRates(model: Model, split: OperationRow): boolean {
-  return split.state === "running" || (split.state === "done" && ageOf(model, split) < averagedMs);
+function recentSplits(model: Model): RecentOperation[] {
+  return recentOperations(model, "boundaries", retryMs).filter(({ row }) => row.kind === "split");
+}
+
+function hasResetRates({ row: split, ageMs }: RecentOperation): boolean {
+  return split.state === "running" || (split.state === "done" && ageMs < averagedMs);
 }
 
 /**
  * Whether an earlier split postpones the next. Load that cannot be divided must not let a shard keep growing.
  */
-function postpones(model: Model, split: OperationRow, shard: GroupModel, isLarge: boolean): boolean {
+function postpones({ row: split, ageMs }: RecentOperation, shard: GroupModel, isLarge: boolean): boolean {
   if (split.group !== shard.id || split.state !== "failed") return false;
   const hadNoBoundary = split.steps.some((step) => step.kind === "suggest" && step.by === "load");
-  if (hadNoBoundary) return !isLarge && ageOf(model, split) < loadCooldownMs;
-  return ageOf(model, split) < failureCooldownMs;
+  if (hadNoBoundary) return !isLarge && ageMs < loadCooldownMs;
+  return ageMs < retryMs;
 }

@@ -103,6 +103,7 @@ export class Leader {
       term,
       clock: parts.clock,
       state: () => machine.state,
+      recent: () => machine.recent,
       isSuspected: (node) => parts.host().suspected(node),
       hasQueuedReports: () => !queue.isEmpty,
     });

@@ -90,7 +90,7 @@ it("a large cluster plans a decommission in slices, and again after the loss of 
   Object.defineProperty(model.shards, "size", { value: 50_000 });
   expect(planner.takeDecommission(model, 1)).toBeUndefined();
   finish();
-  Object.assign(model.nodes.get(7)!, { usable: false });
+  Object.assign(model.nodes.get(7)!, { usable: false, clockBad: true });
   expect(planner.takeDecommission(model, 1)).toBeUndefined();
   finish();
   expect(planner.takeDecommission(model, 1)?.plan).toEqual(planDecommission(model, 1));

@@ -1,5 +1,6 @@
 /** When operations and jobs stop waiting for a node, which is long before its repair starts. @module */
 import type { NodeId } from "#proto";
+import { Eligibility } from "./eligibility.ts";
 import { type GroupModel, halves, isStaying, isVoter, type Model, nameOf } from "./model.ts";
 
 /** How long work waits for a node. A restart takes less, and so ends no operation and changes no plan. */
@@ -20,13 +21,10 @@ export function whyAbsent(model: Model, id: NodeId): string | undefined {
 /** Says why a node can receive neither a replica nor a leader, unless it may only be restarting. */
 export function whyNoTarget(model: Model, id: NodeId): string | undefined {
   const node = model.nodes.get(id);
-  if (node !== undefined && !isStaying(node.row.membership))
-    return `${node.row.name} is ${node.row.membership}`;
-  if (node?.liveness !== "up") return whyAbsent(model, id);
-  const { row, clockBad, reported } = node;
-  if (row.membership === "draining") return `${row.name} is draining`;
-  if (clockBad) return `${row.name} has a clock that is off`;
-  return reported?.ailment && `${row.name} has an unhealthy disk (${reported.ailment})`;
+  if (node === undefined || (node.liveness !== "up" && isStaying(node.row.membership)))
+    return whyAbsent(model, id);
+  const obstacle = new Eligibility(model).obstacleTo("plannedTask", node);
+  return obstacle && `${obstacle.name} ${obstacle.state}`;
 }
 
 /** Says which absent nodes keep a group from electing a leader, or returns undefined if it can elect one. */

@@ -1,9 +1,8 @@
-import type { OperationRow } from "../state/records.ts";
 import type { PlacementState } from "../state/state.ts";
 
 /** Ages in ms, counted from when this placement leader first observed the current state. */
 export interface Ages {
-  /** Time since each operation started its current step or finished. */
+  /** Time since each running operation started its current step. */
   readonly operations: ReadonlyMap<number, number>;
   /** Time since each node joined. */
   readonly nodes: ReadonlyMap<number, number>;
@@ -25,15 +24,11 @@ export class AgeTracker {
   #nodes: ReadonlyMap<number, Seen> = new Map();
 
   update({ operations, nodes }: PlacementState, nowMs: number): Ages {
-    this.#operations = refresh(this.#operations, operations.values(), changedMicros, nowMs);
+    const running = [...operations.values()].filter(({ state }) => state === "running");
+    this.#operations = refresh(this.#operations, running, (row) => row.stepStartedMicros, nowMs);
     this.#nodes = refresh(this.#nodes, nodes.values(), ({ joinedMicros }) => joinedMicros, nowMs);
     return { operations: agesOf(this.#operations, nowMs), nodes: agesOf(this.#nodes, nowMs) };
   }
-}
-
-/** When the operation started its current step or finished. */
-export function changedMicros({ finishedMicros, stepStartedMicros }: OperationRow): number {
-  return finishedMicros ?? stepStartedMicros;
 }
 
 function refresh<T extends { readonly id: number }>(

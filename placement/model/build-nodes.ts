@@ -2,7 +2,8 @@ import type { NodeId, ShardDescriptor } from "#proto";
 import type { PlacementState } from "../state/state.ts";
 import type { Ages } from "./ages.ts";
 import { livenessOf } from "./liveness.ts";
-import { avoidsLeading, type NodeModel, settledAfterMs } from "./model.ts";
+import { isSettled, isUsable } from "./eligibility.ts";
+import type { NodeModel } from "./model.ts";
 import { isClockSkewed, type ReportStore } from "./reports.ts";
 
 export interface NodesInput {
@@ -50,20 +51,15 @@ export function buildNodes(input: NodesInput, groups: readonly ShardDescriptor[]
       downAfterMs,
     });
     const clockBad = isClockSkewed(row.id, live, state.nodes, settings.max_clock_skew_ms);
-    const isFit = row.membership === "active" && !clockBad && damage === undefined;
-    const usable = liveness === "up" && reported !== undefined && isFit;
-    const acceptsLeaders = !avoidsLeading(reported) && reported?.isStopping !== true;
-    const settled = usable && acceptsLeaders && nowMs - reported.sinceMs >= settledAfterMs;
-    nodes.set(row.id, {
+    const node = {
       row,
       liveness,
       clockBad,
-      usable,
-      settled,
       ...(reported === undefined ? {} : { reported }),
       ...(damage === undefined ? {} : { damage }),
       ...(isWithdrawn ? { isWithdrawn } : {}),
-    });
+    };
+    nodes.set(row.id, { ...node, usable: isUsable(node), settled: isSettled(node, nowMs) });
   }
   return nodes;
 }

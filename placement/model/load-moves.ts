@@ -1,8 +1,10 @@
 /** What has lately moved for load, and whose measurements are therefore outdated (R124). @module */
 import type { GroupId, NodeId } from "#proto";
-import type { JobRow, OperationRow, Task } from "../state/records.ts";
+import { subjects } from "../state/recent-moves.ts";
+import type { JobRow, Task } from "../state/records.ts";
 import { coresOf } from "./load.ts";
-import { ageOf, type Model } from "./model.ts";
+import { type RecentOperation, recentOperations, recentRebalances } from "./cooldowns.ts";
+import type { Model } from "./model.ts";
 import { cpuOf } from "./overloads.ts";
 
 /** A node's average covers ten seconds, and clients need a few more to follow a shard. */
@@ -13,11 +15,8 @@ const splitMs = 4_000;
 const outdatingShareMin = 0.03;
 
 /** The jobs for load that are running, or have ended within this time. */
-export function loadJobs({ state, wallMicros }: Model, withinMs: number): JobRow[] {
-  return [...state.jobs.values()].filter(
-    ({ trigger, finishedMicros = wallMicros }) =>
-      trigger === "load" && Math.abs(wallMicros - finishedMicros) <= 1000 * withinMs,
-  );
+export function loadJobs(model: Model, withinMs: number): JobRow[] {
+  return recentRebalances(model, withinMs).filter(({ trigger }) => trigger === "load");
 }
 
 function loadTasks(model: Model, action: Task["action"], withinMs: number): Task[] {
@@ -41,17 +40,17 @@ export function relievedNodes(model: Model, withinMs: number): Map<GroupId, Node
 export function changingNodes(model: Model): Set<NodeId> {
   const waiting = loadJobs(model, 0).filter(({ state }) => state === "running");
   const nodes = new Set(waiting.flatMap(({ tasks }) => tasks.flatMap(({ from, to }) => [from, to])));
-  for (const row of model.state.operations.values()) {
-    if (!changesLoad(model, row)) continue;
+  for (const operation of subjects.flatMap((subject) => recentOperations(model, subject, movedMs))) {
+    if (!changesLoad(model, operation)) continue;
+    const { row } = operation;
     for (const { nodeId } of model.shards.get(row.group)?.descriptor.replicas ?? []) nodes.add(nodeId);
     for (const node of [row.move?.from, row.move?.to]) if (node !== undefined) nodes.add(node);
   }
   return nodes;
 }
 
-function changesLoad(model: Model, row: OperationRow): boolean {
-  const ageMs = row.state === "running" ? 0 : ageOf(model, row);
-  if (ageMs >= movedMs || row.state === "failed") return false;
+function changesLoad(model: Model, { row, ageMs }: RecentOperation): boolean {
+  if (row.state === "failed") return false;
   if (row.kind === "split") return row.trigger === "load" && ageMs < splitMs;
   if (row.kind !== "transfer_leader" && row.move === undefined) return false;
   if (model.state.jobs.get(row.job ?? 0)?.trigger === "load") return true;
@@ -73,8 +72,8 @@ export function recentSplitChildren(
   trigger?: "load",
 ): Set<GroupId> {
   const parts = new Set<GroupId>();
-  for (const row of model.state.operations.values()) {
-    if (row.kind !== "split" || row.state !== "done" || ageOf(model, row) >= withinMs) continue;
+  for (const { row } of recentOperations(model, "boundaries", withinMs)) {
+    if (row.kind !== "split" || row.state !== "done") continue;
     if (trigger !== undefined && row.trigger !== trigger) continue;
     parts.add(row.group);
     for (const step of row.steps)

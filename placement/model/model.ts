@@ -15,7 +15,7 @@ import type { Command } from "../state/commands.ts";
 import type { NodeRow, OperationRow, ShardCreation } from "../state/records.ts";
 import type { PlacementState } from "../state/state.ts";
 import type { Ages } from "./ages.ts";
-import type { Departures } from "./departures.ts";
+import type { RecentMoves } from "../state/recent-moves.ts";
 import type { Liveness } from "./liveness.ts";
 import type { ReportedNode, ReportedReplica } from "./reports.ts";
 import type { TierUnits } from "./tier-unit.ts";
@@ -35,11 +35,9 @@ export interface NodeModel {
   /** It has stopped its replicas because of that, and is down without the wait of `down_after_ms` (R104). */
   readonly isWithdrawn?: true;
   readonly clockBad: boolean;
-  /** Up, reporting, active, undamaged and without clock skew. The node can receive new replicas. */
+  /** The node meets the conditions of `eligibility.ts` that all work has. */
   readonly usable: boolean;
-  /**
-   * Usable for some time, with a healthy disk, and neither slow nor stopping. The node can receive leaders.
-   */
+  /** Usable for some time, with a healthy disk, and neither slow nor stopping. */
   readonly settled: boolean;
 }
 
@@ -130,6 +128,7 @@ export interface Model {
   readonly settings: Settings;
   readonly state: PlacementState;
   readonly ages: Ages;
+  readonly recent: RecentMoves;
   /**
    * Every node has reported in this placement term or has had time to. Until then a missing report means
    * nothing, and no new work is scheduled.
@@ -148,7 +147,6 @@ export interface Model {
   readonly timings: Timings;
   /** Of the nodes that are up and have reported their disks. */
   readonly historyBudgets: ReadonlyMap<NodeId, HistoryBudget>;
-  readonly departures?: Departures;
   /** For each overloaded node, its excess summed over the seconds since it became overloaded. */
   readonly overloads?: ReadonlyMap<NodeId, number>;
   /** The shards of splits by load that have been quiet for long enough to merge. Only a full pass has it. */
@@ -192,7 +190,7 @@ export function representatives({ shards }: Pick<Model, "shards">): GroupModel[]
   return shards.cohorts?.map(({ shard }) => shard) ?? [...shards.values()];
 }
 
-/** Time since an operation started its current step or finished, in ms. */
+/** Time since an operation started its current step, in ms. */
 export function ageOf({ ages }: Model, { id }: OperationRow): number {
   return ages.operations.get(id) ?? 0;
 }
@@ -248,12 +246,6 @@ export function canHaveLeader(model: Pick<Model, "nodes">, group: GroupModel): b
 /** Whether the node gives up its leaders by itself, because of its disk or because it is slow (R39). */
 export function avoidsLeading(reported: ReportedNode | undefined): boolean {
   return reported?.ailment !== undefined || reported?.slowness !== undefined;
-}
-
-/** A transfer to any other node would wait until its drain or its condition has ended. */
-export function canTakeLeaders({ nodes }: Pick<Model, "nodes">, id: NodeId): boolean {
-  const node = nodes.get(id);
-  return node?.usable === true && !avoidsLeading(node.reported);
 }
 
 /** The number of entries that a replica may lag and still count as caught up. */

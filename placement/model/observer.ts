@@ -4,7 +4,8 @@ import type { PlacementState } from "../state/state.ts";
 import { AgeTracker } from "./ages.ts";
 import { buildNodes, type NodesInput } from "./build-nodes.ts";
 import { sampleShards } from "./cohorts.ts";
-import { DepartureTracker } from "./departures.ts";
+import { recordDepartures } from "./cooldowns.ts";
+import type { RecentMoves } from "../state/recent-moves.ts";
 import { GroupModels } from "./group-models.ts";
 import { HistoryBudgetTracker } from "./history-budgets.ts";
 import { type CopiesRead, type GroupModel, type Model, representatives } from "./model.ts";
@@ -31,6 +32,7 @@ export interface ObserverOptions {
   readonly term: number;
   readonly clock: Pick<Clock, "nowMs" | "wallMicros">;
   readonly state: () => PlacementState;
+  readonly recent: () => RecentMoves;
   /** Whether the Raft host misses the node's heartbeats (R21). */
   readonly isSuspected: (node: NodeId) => boolean;
   readonly hasQueuedReports: () => boolean;
@@ -44,7 +46,6 @@ export class Observer {
   readonly #options: ObserverOptions;
   readonly groups: GroupModels;
   readonly #ages = new AgeTracker();
-  readonly #departures = new DepartureTracker();
   readonly #overloads = new OverloadTracker();
   readonly #quietParts = new QuietPartTracker();
   readonly #historyBudgets = new HistoryBudgetTracker();
@@ -156,6 +157,7 @@ export class Observer {
       settings: state.settings,
       state,
       ages,
+      recent: this.#options.recent(),
       warm: isWarm(input, nodes),
       routersSupport: this.routers.supported(nowMs, this.#termStartMs),
       nodes,
@@ -170,10 +172,10 @@ export class Observer {
       }),
       copiesRead: this.copiesRead,
     };
+    recordDepartures(model);
     this.#lastModel = {
       ...model,
       tierUnits: isLarge(model) ? this.#temperatures.units : complete(this.#temperatures.update(model)),
-      departures: this.#departures.update(model),
       overloads: this.#overloads.update(model),
       timings: this.#timings.update(model),
     };

@@ -15,7 +15,7 @@ export const splitShareMin = 0.15;
 type Nodes = Pick<Model, "nodes" | "state">;
 
 /** Undefined unless the node is up and has reported its CPU. */
-export function cpuOf(node: NodeModel | undefined): NodeCpu | undefined {
+export function cpuOf(node: Pick<NodeModel, "liveness" | "reported"> | undefined): NodeCpu | undefined {
   const cpu = node?.liveness === "up" ? node.reported?.cpu : undefined;
   return cpu !== undefined && cpu.capacityCores > 0 ? cpu : undefined;
 }

@@ -276,7 +276,7 @@ describe("merges of empty shards", () => {
     { trigger: "load", want: [] },
   ] as const)("follow a split by $trigger at once: $want", ({ trigger, want }) => {
     const model = modelWith([{}, {}, full, full]);
-    model.state.operations.set(5, operationOf({ kind: "split", state: "done", trigger }));
+    model.recent.add(operationOf({ kind: "split", state: "done", trigger }), model.nowMs);
     expect(sources(model)).toEqual(want);
   });
 });

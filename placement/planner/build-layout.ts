@@ -1,9 +1,10 @@
 import type { GroupId, NodeId } from "#proto";
 import { lowSpaceThresholdBytes } from "#storage";
 import { cohortsOf, type Selection, selectAll } from "../model/cohorts.ts";
+import { recentFailures, recentOperations, returnCooldownMs } from "../model/cooldowns.ts";
+import { moveRetryMs, targetsFor } from "../model/eligibility.ts";
 import { relievedNodes } from "../model/load-moves.ts";
 import {
-  ageOf,
   bytesOf,
   canHaveLeader,
   deadNodes,
@@ -22,28 +23,22 @@ import { cpuLoadsOf } from "./cpu-loads.ts";
 import { disksOf, weightsOfSmallDisks } from "./disks.ts";
 import { Layout, type LayoutNode, type LayoutShard, type Placed } from "./layout.ts";
 
-/** Background work leaves a shard alone for this long after a failed move. */
-export const failureCooldownMs = 60_000;
-/** For this long, it avoids returning a replica to the node that it has left. */
-export const returnCooldownMs = 600_000;
-
 /**
  * What a layout allows.
- * - `background`: pins shards that are busy or had a failed move within `cooldownMs`, and excludes the
- * targets of those moves.
+ * - `background`: pins shards that are busy or have just had a failed move, and excludes the targets of those
+ * moves.
+ * - `work`: with `background`, what the moves are for, by default balancing. It decides the targets.
  * - `pinMismatched`: pins shards whose replicas differ, for moves that can wait (R106).
  * - `pinOn`: pins the shards that have a replica on one of these nodes.
- * - `allowSlowDisks`: accepts nodes with a slow disk as targets.
  * - `usesSpareSpace`: with `background`, fills disks as far as a requested plan does.
  * - `leaving`: the nodes to empty. Running moves that must give way to that count as cancelled (R107).
  * - `select`: the shards that plans may move, by default all. The others still count for loads and copysets.
  */
 interface LayoutOptions {
   readonly background: boolean;
-  readonly cooldownMs?: number;
+  readonly work?: keyof typeof moveRetryMs;
   readonly pinMismatched?: boolean;
   readonly pinOn?: ReadonlySet<NodeId>;
-  readonly allowSlowDisks?: boolean;
   readonly usesSpareSpace?: boolean;
   readonly select?: (model: Model) => Selection;
   readonly leaving?: ReadonlySet<NodeId>;
@@ -55,17 +50,14 @@ export function buildLayout(model: Model, options: LayoutOptions): Layout {
 }
 
 export function* layoutInSteps(model: Model, options: LayoutOptions): Steps<Layout> {
-  const cooldownMs = options.cooldownMs ?? failureCooldownMs;
-  const failed = options.background ? recentFailedMoves(model, cooldownMs) : [];
+  const work = options.work ?? "balancedReplica";
+  const targets = targetsFor(model, options.background ? work : "replica");
+  const failed = recentFailures(model, "replicas", moveRetryMs[work]).filter(({ move }) => move !== undefined);
   const coolingDown = new Set(failed.map(({ group }) => group));
-  const targets = new Set(failed.map(({ move }) => move?.to));
   const dead = deadNodes(model);
   const keepsSpare = options.background && options.usesSpareSpace !== true;
   const nodes = [...model.nodes.values()].map((node) => {
-    const ailment = node.reported?.ailment;
-    const hasUsableDisk =
-      ailment === undefined || (ailment === "slow_disk" && options.allowSlowDisks === true);
-    const acceptsReplicas = node.usable && hasUsableDisk && !targets.has(node.row.id);
+    const acceptsReplicas = targets.has(node.row.id);
     const tier = tierOfNode(model.state, node.row.id);
     return { ...layoutNode(node, keepsSpare), acceptsReplicas, tier };
   });
@@ -196,18 +188,11 @@ export function nodesAfter({ descriptor }: GroupModel, operation: OperationRow |
 /** The nodes from which single moves have recently taken each shard. */
 function recentSources(model: Model): Map<GroupId, NodeId[]> {
   const sources = new Map<GroupId, NodeId[]>();
-  for (const row of model.state.operations.values()) {
+  for (const { row } of recentOperations(model, "replicas", returnCooldownMs)) {
     const { kind, state, job, group, move } = row;
     if (kind !== "move_replica" || state !== "done" || job !== undefined || move?.from === undefined)
       continue;
-    if (ageOf(model, row) < returnCooldownMs) sources.set(group, [...(sources.get(group) ?? []), move.from]);
+    sources.set(group, [...(sources.get(group) ?? []), move.from]);
   }
   return sources;
-}
-
-/** Only moves count. A failed leader transfer to a dying node must not delay the repair of its replica. */
-function recentFailedMoves(model: Model, cooldownMs: number): OperationRow[] {
-  return [...model.state.operations.values()].filter(
-    (row) => row.state === "failed" && row.move !== undefined && ageOf(model, row) < cooldownMs,
-  );
 }

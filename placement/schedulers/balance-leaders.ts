@@ -1,7 +1,7 @@
 import { type NodeId, tiers } from "#proto";
 import { selectSample } from "../model/cohorts.ts";
 import { coresOf } from "../model/load.ts";
-import { transferredForLoad } from "../model/load-moves.ts";
+import { recentSplitChildren, transferredForLoad } from "../model/load-moves.ts";
 import {
   type GroupModel,
   isCaughtUp,
@@ -14,8 +14,8 @@ import {
 } from "../model/model.ts";
 import { isAutomatic } from "../model/priority.ts";
 import type { Steps } from "../model/steps.ts";
-import { groupsInCooldown, hasJustLeft, targetsInCooldown } from "../model/transfer-cooldowns.ts";
-import { returnCooldownMs } from "../planner/build-layout.ts";
+import { failureCooldownMs, hasJustLeft, recentOperations, returnCooldownMs } from "../model/cooldowns.ts";
+import { targetsFor } from "../model/eligibility.ts";
 import { cpuLoadsOf } from "../planner/cpu-loads.ts";
 import { spread } from "../planner/layout.ts";
 import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";
@@ -37,20 +37,19 @@ const cooldownMs = 5_000;
 const warmUpMs = 5_000;
 /** For at most this long after its start, a node gets no leader while any of its voters is behind. */
 const catchUpMsMax = 60_000;
+/** For this long after a split by load, the leaders of its children are spread. */
+const spreadingMs = 60_000;
 
 /** Balances leader counts across the settled nodes of each tier. It plans nothing for a balanced cluster. */
 export function* balanceLeaders(model: Model): Steps<Command[]> {
   if (!model.settings.rebalance_enabled || !model.warm || awaitsRequestedPlan(model)) return [];
-  const running = [...model.state.operations.values()].filter(
-    (row) => row.kind === "transfer_leader" && row.state === "running",
-  ).length;
+  const transfers = recentOperations(model, "leaders", failureCooldownMs);
   // A plan is correct only if no transfer of an earlier plan is still running.
-  if (running > 0) return [];
-  const coolingDown = groupsInCooldown(model, cooldownMs);
-  const targets = targetsInCooldown(model);
-  const nodes = [...model.nodes.values()]
-    .filter((node) => node.settled && !targets.has(node.row.id))
-    .map((node) => node.row.id);
+  if (transfers.some(({ row }) => row.state === "running")) return [];
+  const coolingDown = new Set(
+    transfers.filter(({ row, ageMs }) => row.state === "failed" || ageMs < cooldownMs).map(({ row }) => row.group),
+  );
+  const nodes = [...targetsFor(model, "balancedLeader")];
   const cpu = cpuLoadsOf(model);
   const placedByLoad = transferredForLoad(model, returnCooldownMs);
   const { shards, omitted } = selectSample(model);
@@ -77,12 +76,13 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
     });
   }
   const share = Math.min(Math.floor(model.shards.size * transfersShare), transfersOfLargeMax);
-  const moves = yield* leaderMovesByTier(
+  const balancing = yield* leaderMovesByTier(
     nodes,
     (node) => tierOfNode(model.state, node),
     leaderships,
     Math.max(transfersMax, share),
   );
+  const moves = balancing.length > 0 ? balancing : spreadSplitChildren(model, nodes, leaderships);
   if (moves.length === 0) return [];
   const room = roomOfStartedNodes(model, leaderships, nodes.length);
   return moves.flatMap((move): Command[] => {
@@ -97,6 +97,36 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
     const background = true;
     return [{ name: "operation.begin", kind: "transfer_leader", group, reason, steps, background }];
   });
+}
+
+/**
+ * A split by load gains something only if different nodes lead its children (ADR 66), which even counts do
+ * not ensure beside other shards. This transfer goes to a node with one leader fewer, so counts stay even.
+ */
+function spreadSplitChildren(
+  model: Model,
+  nodes: readonly NodeId[],
+  leaderships: readonly Leadership[],
+): LeaderMove[] {
+  const ids = recentSplitChildren(model, spreadingMs, "load");
+  const children = leaderships.filter(({ group }) => ids.has(group));
+  if (children.length === 0) return [];
+  const ledBy = leaderCounter(leaderships);
+  const childrenLedBy = leaderCounter(children);
+  for (const { group, leader: from, candidates } of children) {
+    const most = childrenLedBy(from);
+    const to = candidates
+      .filter((node) => nodes.includes(node) && tierOfNode(model.state, node) === tierOfNode(model.state, from))
+      .find((node) => ledBy(node) < ledBy(from) && most - childrenLedBy(node) >= 2);
+    if (to !== undefined) return [{ group, from, to, gainer: to, most, fewest: childrenLedBy(to) }];
+  }
+  return [];
+}
+
+function leaderCounter(leaderships: readonly Leadership[]): (node: NodeId) => number {
+  const counts = new Map<NodeId, number>();
+  for (const { leader, count = 1 } of leaderships) counts.set(leader, (counts.get(leader) ?? 0) + count);
+  return (node) => counts.get(node) ?? 0;
 }
 
 /**
@@ -130,18 +160,15 @@ function roomOfStartedNodes(
 ): Map<NodeId, number> {
   const room = new Map<NodeId, number>();
   const behind = nodesBehind(model);
-  const sumOf = (some: readonly Leadership[]): number => some.reduce((sum, { count = 1 }) => sum + count, 0);
-  const total = sumOf(leaderships);
+  const ledBy = leaderCounter(leaderships);
+  const total = leaderships.reduce((sum, { count = 1 }) => sum + count, 0);
   for (const [id, { reported }] of model.nodes) {
     if (reported === undefined) continue;
     const upMs = model.nowMs - reported.sinceMs;
     if (upMs >= catchUpMsMax) continue;
     const warmShare = (upMs - settledAfterMs) / warmUpMs;
     if (behind.has(id)) room.set(id, 0);
-    else if (warmShare < 1) {
-      const led = sumOf(leaderships.filter(({ leader }) => leader === id));
-      room.set(id, Math.ceil((warmShare * total) / nodes) - led);
-    }
+    else if (warmShare < 1) room.set(id, Math.ceil((warmShare * total) / nodes) - ledBy(id));
   }
   return room;
 }

@@ -29,7 +29,9 @@ export const balanceLoad: Checker = (model) => {
   const steps = relief.steps({ mayMove, sources: relief.sources.map(withoutRestlessShards(model)) });
   if (steps.length === 0) {
     // Several nodes of a copyset may need the same split.
-    const splits = relief.sources.flatMap(({ node }) => relief.neededSplit(node) ?? []);
+    const splits = relief.sources
+      .map(({ node }) => relief.outlookOf(node))
+      .flatMap((outlook) => (outlook.kind === "split" ? outlook.split : []));
     return loadSplits(model, [
       ...new Map(splits.toReversed().map((split) => [split.shard.id, split])).values(),
     ]);

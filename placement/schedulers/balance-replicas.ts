@@ -1,7 +1,6 @@
 import { isBalancingPaused } from "../checkers/jobs.ts";
 import { selectOn, selectSample } from "../model/cohorts.ts";
 import {
-  ageOf,
   type Checker,
   canHaveLeader,
   type GroupModel,
@@ -11,6 +10,7 @@ import {
   nameOf,
   unsteadyShards,
 } from "../model/model.ts";
+import { recentOperations } from "../model/cooldowns.ts";
 import type { Steps } from "../model/steps.ts";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
@@ -80,9 +80,7 @@ export const evacuateFullDisks: Checker = (model) => {
 
 /** Whether a move off the node is running, or has ended within this time. */
 function wasSource(model: Model, node: NodeModel, withinMs: number): boolean {
-  return [...model.state.operations.values()].some(
-    (row) => row.move?.from === node.row.id && (row.state === "running" || ageOf(model, row) < withinMs),
-  );
+  return recentOperations(model, "replicas", withinMs).some(({ row }) => row.move?.from === node.row.id);
 }
 
 /** False for a full disk whose replicas have no target, so that it does not hold up balancing. */

@@ -6,7 +6,8 @@ import type { NodeId } from "#proto";
 import { plural, rounded } from "#runtime";
 import { taskBlocker } from "../checkers/jobs.ts";
 import { leaderCounts, shardsWhere } from "../model/cohorts.ts";
-import { canTakeLeaders, isVoter, type Model, nameOf } from "../model/model.ts";
+import { targetsFor } from "../model/eligibility.ts";
+import { isVoter, type Model, nameOf } from "../model/model.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import type { JobRow } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
@@ -23,12 +24,13 @@ export function planDrain(model: Model, node: NodeId, blockers: readonly Blocker
   const counts = leaderCounts(model);
   const before = leaderSpread(model, counts);
   const isCold = (id: NodeId): number => Number(tierOfNode(model.state, id) === "cold");
+  const targets = targetsFor(model, "leader");
   const steps: PlannedStep[] = [];
   for (const shard of shardsWhere(model, ({ leader }) => leader?.nodeId === node)) {
     const [to] = shard.descriptor.replicas
       .filter((r) => r.nodeId !== node && isVoter(r) && shard.working.has(r.replicaId))
       .map((r) => r.nodeId)
-      .filter((id) => canTakeLeaders(model, id))
+      .filter((id) => targets.has(id))
       .sort((a, b) => isCold(a) - isCold(b) || (counts.get(a) ?? 0) - (counts.get(b) ?? 0) || a - b);
     if (to === undefined) continue;
     const reason = `drain ${name}: ${nameOf(model, to)} is an eligible voter with the fewest leaders (${counts.get(to) ?? 0})`;

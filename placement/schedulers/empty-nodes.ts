@@ -12,7 +12,7 @@ import {
   type NodeModel,
   representatives,
 } from "../model/model.ts";
-import { obstacleText } from "../model/obstacles.ts";
+import { Eligibility, obstacleText } from "../model/eligibility.ts";
 import { isRepairRunning } from "../model/priority.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import type { Layout } from "../planner/layout.ts";
@@ -93,7 +93,8 @@ function byCondition(model: Model, node: NodeModel): Explanation | undefined {
     return { cause: "pending", reason: "placement awaits the first report after the join" };
   if (node.damage !== undefined)
     return { cause: "unusable", reason: "replicas arrive after the damaged store is replaced" };
-  if (!node.usable) return { cause: "unusable", reason: obstacleText([node]) };
+  const obstacle = new Eligibility(model).obstacleTo("any", node);
+  if (obstacle !== undefined) return { cause: "unusable", reason: obstacleText([obstacle]) };
   const ailment = node.reported?.ailment;
   if (ailment === undefined) return undefined;
   return { cause: "disk", reason: `replicas arrive after the disk has recovered from ${ailment}` };

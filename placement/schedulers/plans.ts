@@ -6,14 +6,14 @@ import { tooFewNodes } from "../checkers/replica-count.ts";
 import { leaderCounts, selectOn, selectPlanned, shardsWhere } from "../model/cohorts.ts";
 import {
   canHaveLeader,
-  canTakeLeaders,
   type GroupModel,
   isStaying,
   isVoter,
   type Model,
+  type NodeModel,
   nameOf,
 } from "../model/model.ts";
-import { obstacleText, unusableNodes } from "../model/obstacles.ts";
+import { Eligibility, obstacleText, targetsFor } from "../model/eligibility.ts";
 import { excessesOf } from "../model/overloads.ts";
 import { complete, type Steps, visitInSteps } from "../model/steps.ts";
 import { applyWaitingMoves, buildLayout, layoutInSteps } from "../planner/build-layout.ts";
@@ -167,9 +167,7 @@ function* transferSteps(
   layout: Layout,
   leaderships: readonly Leadership[],
 ): Steps<PlannedStep[]> {
-  const nodes = [...layout.nodes.values()]
-    .filter((node) => node.acceptsReplicas && canTakeLeaders(model, node.id))
-    .map((node) => node.id);
+  const nodes = [...targetsFor(model, "leader")].filter((node) => layout.nodes.get(node)?.acceptsReplicas);
   const moves = yield* leaderMovesByTier(
     nodes,
     (node) => layout.tierOf(node),
@@ -189,23 +187,12 @@ function* transferSteps(
 
 function rebalanceBlockers(model: Model): Blocker[] {
   const blockers: Blocker[] = [];
-  for (const { row, liveness, usable, clockBad, reported } of model.nodes.values()) {
-    const ailment = reported?.ailment;
-    if (usable && ailment === undefined && reported?.slowness !== undefined)
-      blockers.push({
-        node: row.id,
-        reason: `${row.name} is slower than its peers and cannot accept leaders`,
-      });
-    if ((usable && ailment === undefined) || !isStaying(row.membership)) continue;
-    const why =
-      row.membership === "draining"
-        ? "draining"
-        : clockBad
-          ? "affected by clock skew"
-          : usable
-            ? `unhealthy (${ailment})`
-            : liveness;
-    blockers.push({ node: row.id, reason: `${row.name} is ${why} and cannot accept replicas or leaders` });
+  const eligibility = new Eligibility(model);
+  for (const node of model.nodes.values()) {
+    const obstacle = eligibility.obstacleTo("leader", node);
+    if (obstacle === undefined || !isStaying(node.row.membership)) continue;
+    const work = eligibility.obstacleTo("replica", node) === undefined ? "leaders" : "replicas or leaders";
+    blockers.push({ node: node.row.id, reason: `${obstacle.name} ${obstacle.state} and cannot accept ${work}` });
   }
   blockers.push(...tooFewNodes(model).map((reason) => ({ reason })));
   return [
@@ -295,14 +282,18 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
   const usable = [...model.nodes.values()].filter((n) => n.usable && n.row.id !== node).map((n) => n.row.id);
   const others = usable.length;
   // A node that is only suspect, for example, is the cause if the plan would work with it.
-  const unusable = unusableNodes(model).filter(({ row }) => row.id !== node);
+  const unusable = [...model.nodes.values()].filter(
+    ({ usable, row }) => !usable && isStaying(row.membership) && row.id !== node,
+  );
+  const because = (nodes: readonly NodeModel[]): string =>
+    `, because ${obstacleText(new Eligibility(model).obstaclesTo("any", nodes))}`;
   const isShort = ({ movable, on }: LayoutShard): boolean => movable && on.length > others;
   const short = stuck.filter(({ shard }) => isShort(shard));
   if (short.length > 0) {
     const size = Math.max(...short.map(({ shard }) => shard.on.length));
     const lack = `${plural(short.length, `shard on ${name} has`, `shards on ${name} have`)} ${plural(size, "replica")}, but only ${plural(others, "other node")} can hold them`;
     const rest =
-      others + unusable.length >= size ? `, because ${obstacleText(unusable)}` : ": start another node";
+      others + unusable.length >= size ? because(unusable) : ": start another node";
     blockers.push({ node, reason: lack + rest });
   }
   for (const { shard } of stuck) {
@@ -313,7 +304,7 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
     const awaited = unusable.filter(({ row }) => isTarget(row.id));
     if (!canHaveLeader(model, group)) blockers.push(...leaderless(model, [group]));
     else if (awaited.length > 0) {
-      const reason = `no node can take shard ${shard.id} now, because ${obstacleText(awaited)}`;
+      const reason = `no node can take shard ${shard.id} now${because(awaited)}`;
       blockers.push({ shard: shard.id, reason });
     } else if (!usable.some(isTarget)) {
       const reason = `every other host has a replica of shard ${shard.id}: start a node on another host`;
@@ -333,7 +324,7 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
         : `one of the ${plural(voters.length, "placement voter")}`;
     const rest =
       awaited.length > 0
-        ? `, because ${obstacleText(awaited)}`
+        ? because(awaited)
         : ": start another node or lower placement_replicas";
     blockers.push({
       node,
@@ -382,8 +373,10 @@ export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
   const leaders = leaderCounts(model);
   const counts = (node: NodeId): number => leaders.get(node) ?? 0;
   const from = shard.leader?.nodeId;
-  const [to] = [...layout.on(shard.id)]
-    .filter((node) => canTakeLeaders(model, node))
+  const targets = targetsFor(model, "leader");
+  const [to] = layout
+.on(shard.id)
+    .filter((node) => targets.has(node))
     .sort((a, b) => coldLast(layout, a, b) || counts(a) - counts(b) || a - b);
   if (to !== undefined && from !== undefined && to !== from && counts(to) < counts(from)) {
     const reason = `scatter shard ${shard.id}: transfer its leader to ${nameOf(model, to)}, which has the fewest leaders`;

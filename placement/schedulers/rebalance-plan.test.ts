@@ -50,7 +50,7 @@ describe("an empty node", () => {
     ["unusable", "undrain n4", withNode(base, 4, { usable: false, row: { ...row, membership: "draining" } })],
     ["disk", "slow_disk", withNode(base, 4, { reported: disk(0.9, { ailment: "slow_disk" }) })],
     ["disk", "nearly full", withNode(base, 4, { reported: disk(0.13) })],
-    ["failure_domains", "zone", withNode(zoned, 1, { usable: false })],
+    ["failure_domains", "zone", withNode(zoned, 1, { usable: false, clockBad: true })],
     [
       "unhealthy_shards",
       "quorum",

@@ -2,6 +2,7 @@ import type { NodeId } from "#proto";
 import { plural } from "#runtime";
 import { newTask } from "../checkers/jobs.ts";
 import { avoidsLeading, isStaying, type Model, nameOf } from "../model/model.ts";
+import { recentRebalances } from "../model/cooldowns.ts";
 import type { Steps } from "../model/steps.ts";
 import { layoutInSteps } from "../planner/build-layout.ts";
 import type { Layout, ReplicaMove } from "../planner/layout.ts";
@@ -20,7 +21,7 @@ const tasksMax = 4_000;
 /** No repair is planned while a regrouping is, which would take seconds with more shards than this. */
 const shardsMax = 10_000;
 /** A failed or cancelled rebalance is not followed by another for this long. */
-const cooldownMicros = 600_000_000;
+const cooldownMs = 600_000;
 
 /**
  * Whether the cluster is large enough for several copysets, and has a node that could take replicas but holds
@@ -75,14 +76,8 @@ export function areNodesStarting(model: Model): boolean {
   );
 }
 
-function hasAbandonedRebalance({ state, wallMicros }: Model): boolean {
-  return [...state.jobs.values()].some(
-    (job) =>
-      job.kind === "rebalance" &&
-      job.trigger === undefined &&
-      job.state !== "done" &&
-      wallMicros - (job.finishedMicros ?? wallMicros) < cooldownMicros,
-  );
+function hasAbandonedRebalance(model: Model): boolean {
+  return recentRebalances(model, cooldownMs).some((job) => job.trigger === undefined && job.state !== "done");
 }
 
 export function regroupReason(model: Model, layout: Layout, { shard, from, to }: ReplicaMove): string {

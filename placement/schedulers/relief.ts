@@ -2,10 +2,10 @@ import type { GroupId, NodeId } from "#proto";
 import { canSplitForLoad, type LoadSplit } from "../checkers/splits.ts";
 import { selectPlanned } from "../model/cohorts.ts";
 import { coresOf } from "../model/load.ts";
-import { changingNodes, recentSplitChildren } from "../model/load-moves.ts";
+import { recentSplitChildren } from "../model/load-moves.ts";
 import { isCaughtUp, isIdle, isSendingSnapshot, type Model, nameOf } from "../model/model.ts";
 import { cpuOf, meanBusyShare, splitShareMin } from "../model/overloads.ts";
-import { targetsInCooldown } from "../model/transfer-cooldowns.ts";
+import { Eligibility } from "../model/eligibility.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { type CpuLoads, coresOn, cpuLoadsOf, negligibleShare } from "../planner/cpu-loads.ts";
 import type { Layout } from "../planner/layout.ts";
@@ -30,15 +30,19 @@ const shardsPerSourceMax = 64;
 /** A split is made only if a part with this fraction of the load could then move. */
 const smallestPart = 1 / 4;
 
+/** A split is chosen only if no transfer or move of a whole shard can relieve the node. */
+export type Outlook =
+  | { readonly kind: "postponed" | "relocation" | "blocked" }
+  | { readonly kind: "split"; readonly split: LoadSplit };
+
 /** What could take load off some overloaded nodes, in one model. */
 export class Relief {
+  readonly eligibility: Eligibility;
   /** Busiest first, and so are the shards of each. */
   readonly sources: readonly Source[];
   readonly #model: Model;
   readonly #cpu: CpuLoads;
-  readonly #failedTargets: ReadonlySet<NodeId>;
-  /** The nodes whose reported load is outdated. They are neither sources nor targets. */
-  readonly #changing: ReadonlySet<NodeId>;
+  readonly #targets: ReadonlySet<NodeId>;
   /** False if all nodes share saturated cores. No layout is built then. */
   readonly #hasRoomElsewhere: boolean;
   #layout: Layout | undefined;
@@ -47,12 +51,13 @@ export class Relief {
     const cpu = cpuLoadsOf(model);
     this.#model = model;
     this.#cpu = cpu;
-    this.#failedTargets = targetsInCooldown(model);
-    this.#changing = changingNodes(model);
+    this.eligibility = new Eligibility(model);
+    this.#targets = this.eligibility.targetsFor("load");
     this.#hasRoomElsewhere = [...model.nodes.keys()].some((node) => cpu.node(node)?.isContended !== true);
     const unknown = recentSplitChildren(model);
+    // A node whose reported load is outdated is neither a source nor a target.
     this.sources = overloaded
-      .filter((node) => !this.#changing.has(node))
+      .filter((node) => !this.eligibility.changingNodes.has(node))
       .sort((a, b) => cpu.busy(b) - cpu.busy(a) || a - b)
       .slice(0, sourcesMax)
       .map((node) => ({
@@ -83,17 +88,17 @@ export class Relief {
     return relocations.flatMap((relocation) => this.#stepsOf(relocation));
   }
 
-  /** Whether an overloaded node is no source now, because its load is changing or others are busier. */
-  isPostponed(node: NodeId): boolean {
-    return this.#hasRoomElsewhere && !this.sources.some((source) => source.node === node);
-  }
-
-  /** The split for a source that no transfer or move of a whole shard can relieve. */
-  neededSplit(node: NodeId): LoadSplit | undefined {
+  /**
+   * What balancing does for an overloaded node. It is `postponed` while its load is changing or other nodes
+   * are busier.
+   */
+  outlookOf(node: NodeId): Outlook {
+    if (!this.#hasRoomElsewhere) return { kind: "blocked" };
     const source = this.sources.find((one) => one.node === node);
-    const split = source !== undefined && this.#hasRoomElsewhere ? this.#splitFor(source) : undefined;
-    if (source === undefined || split === undefined) return undefined;
-    return this.steps({ mayMove: true, sources: [source] }).length === 0 ? split : undefined;
+    if (source === undefined) return { kind: "postponed" };
+    if (this.steps({ mayMove: true, sources: [source] }).length > 0) return { kind: "relocation" };
+    const split = this.#splitFor(source);
+    return split === undefined ? { kind: "blocked" } : { kind: "split", split };
   }
 
   #splitFor({ node, shards }: Source): LoadSplit | undefined {
@@ -124,22 +129,14 @@ export class Relief {
     return this.#layout;
   }
 
-  /** A contended node gains no CPU time by a move, however idle it is. */
-  #isTarget(id: NodeId): boolean {
-    const node = this.#model.nodes.get(id);
-    const cpu = cpuOf(node);
-    if (node?.settled !== true || cpu === undefined || cpu.isContended) return false;
-    return !this.#changing.has(id) && !this.#failedTargets.has(id);
-  }
-
   #limits(mayMove: boolean): Limits {
     const canLead = (id: GroupId, node: NodeId): boolean => {
       const shard = this.#model.shards.get(id);
       const replica = shard?.descriptor.replicas.find(({ nodeId }) => nodeId === node);
       if (shard === undefined || replica === undefined) return false;
-      return this.#isTarget(node) && isCaughtUp(shard, replica.replicaId);
+      return this.#targets.has(node) && isCaughtUp(shard, replica.replicaId);
     };
-    return { mayMove, canLead, isTarget: (node) => this.#isTarget(node) };
+    return { mayMove, canLead, isTarget: (node) => this.#targets.has(node) };
   }
 
   #stepsOf({ shard, source, moves, leader }: Relocation): PlannedStep[] {

@@ -7,6 +7,8 @@ import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import { busyShareOf, cpuOf, excessesOf, headroomLimitShare, splitShareMin } from "../model/overloads.ts";
 import { isOneSlot, isUnsplittable } from "../model/unsplittable.ts";
 import { type CpuLoads, coresOn, cpuLoadsOf } from "../planner/cpu-loads.ts";
+import { obstacleText } from "../model/eligibility.ts";
+import { tierOfNode } from "../state/tiers.ts";
 import { busiestShards, Relief } from "./relief.ts";
 
 export type Saturation = ApiType<"Saturation">;
@@ -64,8 +66,8 @@ class Diagnosis {
   of(node: NodeId, isOverloaded: boolean): Saturation {
     const model = this.#model;
     const isContended = this.#cpu.node(node)?.isContended === true;
-    const canRelocate = isOverloaded && this.#canRelocate(node);
-    if (canRelocate || (isOverloaded && this.#relief.isPostponed(node))) return this.#balancing();
+    const outlook = isOverloaded ? this.#relief.outlookOf(node).kind : "blocked";
+    if (outlook === "relocation" || outlook === "postponed") return this.#balancing();
     if (isContended) {
       const detail =
         "it shares saturated cores with other processes, so no move among them helps: add cores, or nodes on other machines";
@@ -74,17 +76,11 @@ class Diagnosis {
     const large = this.#largeShards(node);
     const obstacle = large.map((shard) => this.#obstacleIn(shard)).find((one) => one !== undefined);
     if (obstacle !== undefined) return obstacle;
-    if (!isOverloaded)
-      return { cause: "no_room", detail: "no other node of its tier has much more room: add nodes" };
+    if (!isOverloaded) return this.#noRoom(node, "no other node of its tier has much more room: add nodes");
     const parts = recentSplitChildren(model, samplingMs);
-    if (large.some(({ id }) => parts.has(id)) || this.#relief.neededSplit(node) !== undefined)
+    if (large.some(({ id }) => parts.has(id)) || outlook === "split")
       return this.#balancing();
     return this.#otherCause(node, large);
-  }
-
-  #canRelocate(node: NodeId): boolean {
-    const sources = this.#relief.sources.filter((source) => source.node === node);
-    return this.#relief.steps({ mayMove: true, sources }).length > 0;
   }
 
   #balancing(): Saturation {
@@ -130,6 +126,17 @@ class Diagnosis {
     }
     const detail =
       "zones, hosts, disks or their own load keep the other nodes from taking its shards: add a node to each zone";
-    return { cause: "no_room", detail };
+    return this.#noRoom(node, detail);
+  }
+
+  /** Names the nodes of its tier that are not saturated, and yet may not receive load. */
+  #noRoom(node: NodeId, otherwise: string): Saturation {
+    const model = this.#model;
+    const peers = [...model.nodes.values()].filter(
+      (peer) => tierOfNode(model.state, peer.row.id) === tierOfNode(model.state, node) && !lacksHeadroom(model, peer),
+    );
+    const obstacles = this.#relief.eligibility.obstaclesTo("load", peers);
+    if (obstacles.length === 0) return { cause: "no_room", detail: otherwise };
+    return { cause: "no_room", detail: `no node can take its load, and ${obstacleText(obstacles)}` };
   }
 }

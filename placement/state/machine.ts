@@ -19,6 +19,7 @@ import { type Command, type CommandResult, decodeCommand } from "./commands.ts";
 import type { NewEvent } from "./events.ts";
 import { descriptorOf } from "./scrubs.ts";
 import { ownDescriptor, type PlacementState } from "./state.ts";
+import { RecentMoves } from "./recent-moves.ts";
 import { loadState, placementRange, scrubbedRanges, Tables } from "./tables.ts";
 
 /** The format version of an entry's data: `[format, timestamp in µs, [command…], steady time in µs?]`. */
@@ -47,11 +48,14 @@ export interface MachineOptions {
 export class PlacementMachine implements StateMachine {
   /** `load` replaces this object, so keep a reference to the machine instead. */
   state: PlacementState;
+  /** `load` replaces this one too. */
+  recent: RecentMoves;
   readonly #options: MachineOptions;
 
   constructor(options: MachineOptions) {
     this.#options = options;
     this.state = loadState(options.engine);
+    this.recent = new RecentMoves(this.state, options.clock);
   }
 
   encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
@@ -90,6 +94,7 @@ export class PlacementMachine implements StateMachine {
       return result;
     };
     const results = tables.coalescingJobs(() => commands.map(applyOne));
+    for (const row of tables.ended) this.recent.add(row, this.#options.clock.nowMs());
     this.#options.onShardsChanged?.(tables.changedShards);
     if (!commands.every(isOnlyRecord)) this.#options.onApplied();
     return results;
@@ -120,6 +125,7 @@ export class PlacementMachine implements StateMachine {
 
   load(): void {
     this.state = loadState(this.#options.engine);
+    this.recent = new RecentMoves(this.state, this.#options.clock);
     this.#options.onApplied();
   }
 

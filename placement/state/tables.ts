@@ -143,6 +143,8 @@ export class Tables {
   readonly state: PlacementState;
   /** The shards whose rows have been written or deleted. */
   readonly changedShards: GroupId[] = [];
+  /** The operations and jobs that have ended. Their rows may have been deleted again. */
+  readonly ended: (OperationRow | JobRow)[] = [];
   readonly #tx: RowWriter;
   #writes = 0;
   /** The jobs that have changed within `coalescingJobs`. */
@@ -296,6 +298,7 @@ export class Tables {
   }
 
   putOperation(row: OperationRow): void {
+    this.#noteEnd(this.state.operations.get(row.id), row);
     this.state.operations.set(row.id, row);
     this.#put(tables.operation, row.id, row);
   }
@@ -306,6 +309,7 @@ export class Tables {
   }
 
   putJob(row: JobRow): void {
+    this.#noteEnd(this.state.jobs.get(row.id), row);
     this.state.jobs.set(row.id, row);
     if (this.#changedJobs === undefined) return this.#put(tables.job, row.id, row);
     this.#writes += 1;
@@ -359,6 +363,10 @@ export class Tables {
   deleteAuditRow(row: AuditRow): void {
     this.state.audit.delete(row);
     this.#delete(tables.audit, row.id);
+  }
+
+  #noteEnd<Row extends OperationRow | JobRow>(before: Row | undefined, row: Row): void {
+    if (before?.state === "running" && row.state !== "running") this.ended.push(row);
   }
 
   #put<T>(table: Table<T>, id: number, row: NoInfer<T>): void {

@@ -7,7 +7,8 @@ import {
   noBytes,
   type Settings,
 } from "#proto";
-import { changedMicros } from "../model/ages.ts";
+import { RecentMoves } from "../state/recent-moves.ts";
+import type { ReportedNode } from "../model/reports.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import { noTimings } from "../model/timings.ts";
 import type { NodeRow, OperationRow } from "../state/records.ts";
@@ -24,6 +25,7 @@ export interface ShardSpec {
   readonly slots?: number;
 }
 
+const nowMs = 1e6;
 const nowMicros = 1e12;
 
 /** Builds a model with settled nodes 1 to `nodes` and shards whose replicas have all caught up. */
@@ -44,7 +46,7 @@ export function modelOf(
   const models = ids.map((id) => nodeOf(id, parts.labels?.(id) ?? {}));
   for (const { row } of models) state.nodes.set(row.id, row);
   return {
-    nowMs: 1e6,
+    nowMs,
     wallMicros: nowMicros,
     self: 1,
     settings: state.settings,
@@ -53,6 +55,7 @@ export function modelOf(
       operations: new Map([...state.operations].map(([id, row]) => [id, agoMs(row)])),
       nodes: new Map(),
     },
+    recent: new RecentMoves(state, { nowMs: () => nowMs, wallMicros: () => nowMicros }),
     warm: true,
     nodes: new Map(models.map((node) => [node.row.id, node])),
     shards: new Map(shards.map((spec) => [spec.id, groupOf(spec)])),
@@ -66,7 +69,7 @@ export function modelOf(
 
 /** No clock jumps in these models, so ages follow from the log's timestamps. */
 function agoMs(row: OperationRow): number {
-  return (nowMicros - changedMicros(row)) / 1000;
+  return (nowMicros - row.stepStartedMicros) / 1000;
 }
 
 /** Builds an operation. By default it runs on shard 1 and started at time 0. */
@@ -118,7 +121,23 @@ function nodeOf(id: NodeId, labels: NodeRow["labels"]): NodeModel {
     version: "",
     supports: 1,
   };
-  return { row, liveness: "up", clockBad: false, usable: true, settled: true };
+  const reported: ReportedNode = {
+    boot: "boot",
+    sequence: 1,
+    info: { name: row.name, http: "", labels, pid: 1, version: "", startedAtMs: 0, supports: 1 },
+    lastSeenMs: nowMs,
+    sinceMs: 0,
+    clockOffsets: [],
+    diskFreeBytes: 0,
+    diskTotalBytes: 0,
+    bytes: 0,
+    fsyncP99Ms: 0,
+    routes: { term: 0, sequence: 0 },
+    settingsVersion: 0,
+    absent: new Set(),
+    replicas: new Map(),
+  };
+  return { row, reported, liveness: "up", clockBad: false, usable: true, settled: true };
 }
 
 function groupOf({ id, on, bytes = 0, rate = 0, slots = 0 }: ShardSpec): GroupModel {

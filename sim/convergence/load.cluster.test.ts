@@ -201,6 +201,14 @@ describe("nothing moves for load (R124)", () => {
       setUp: (fixture) => fixture.load(reads(0.95), 1, 2, 3, 13, 14, 15),
     },
     {
+      cause: "no_room",
+      detail: "n4 is draining, n5 is draining, n6 is draining: undrain n4",
+      setUp(fixture) {
+        for (const name of ["n4", "n5", "n6"]) fixture.admin("nodes.drain", { name });
+        fixture.load(reads(0.95), 1, 2, 3);
+      },
+    },
+    {
       cause: "disabled",
       detail: "rebalance_enabled is off",
       settings: { rebalance_enabled: false },

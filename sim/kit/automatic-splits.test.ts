@@ -105,8 +105,7 @@ class Fixture implements AsyncDisposable {
   }
 
   /**
-   * Expects that no shard has more than `shareMax` of the load. No node is saturated, so the leaders are
-   * spread only by their count (R124).
+   * Expects that each node leads one shard, and that none has more than `shareMax` of the load.
    */
   async expectSpread(shareMax: number): Promise<void> {
     const shards = await this.shards();
@@ -115,7 +114,8 @@ class Fixture implements AsyncDisposable {
       expect(writes / total, `${start}`).toBeGreaterThan(0.1);
       expect(writes / total, `${start}`).toBeLessThan(shareMax);
     }
-    expect(new Set(shards.map(({ leader }) => leader)).size).toBeGreaterThan(1);
+    const names = this.cluster.nodes.map(({ name }) => name);
+    expect(shards.map(({ leader }) => leader).sort()).toEqual(names);
   }
 
   async expectOneShard(reason: string): Promise<void> {

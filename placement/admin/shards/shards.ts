@@ -2,6 +2,7 @@ import { areNeighbours, boundaryNear, encodeKey, inRange, type NodeId, slotOf } 
 import { plural } from "#runtime";
 import { hostConflict } from "../../checkers/jobs.ts";
 import { selectPlanned } from "../../model/cohorts.ts";
+import { Eligibility } from "../../model/eligibility.ts";
 import { type GroupModel, isCaughtUp, isVoter, type Model, type NodeModel } from "../../model/model.ts";
 import { isOneSlot } from "../../model/unsplittable.ts";
 import { beginMerge, beginMove, beginSplit, beginTransfer, splitAt } from "../../operators/create.ts";
@@ -53,15 +54,14 @@ function requireMoveTarget(
   model: Model,
   shard: GroupModel,
   from: NodeId,
-  { row, usable, liveness }: NodeModel,
+  node: NodeModel,
 ): void {
+  const { row } = node;
   const blocked = (reason: string): never => {
     throw new AdminError("blocked", reason, { blockers: [{ shard: shard.id, node: row.name, reason }] });
   };
-  if (!usable) {
-    const state = row.membership === "active" ? liveness : row.membership;
-    return blocked(`${row.name} is ${state} and cannot accept replicas`);
-  }
+  const obstacle = new Eligibility(model).obstacleTo("any", node);
+  if (obstacle !== undefined) return blocked(`${row.name} ${obstacle.state} and cannot accept replicas`);
   const conflict = hostConflict(model, shard, from, row.id);
   if (conflict !== undefined) return blocked(conflict);
   const layout = buildLayout(model, {
