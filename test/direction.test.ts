@@ -345,7 +345,10 @@ function importViolations(file: string, name: string): string[] {
   // The client ships alone, so it holds the framing and the backoff that these modules share with it.
   if (name === "#client/shared" && (sharingWithClient.includes(from) || inTests)) return [];
   // Leaves that commands and the dashboard load without the rest of their module.
-  if (/^#proto\/(gates|times|responses)$/.test(name) && ["cli", "backup", "sim", "web"].includes(from))
+  if (
+    /^#proto\/(findings|gates|times|responses)$/.test(name) &&
+    ["cli", "backup", "sim", "web"].includes(from)
+  )
     return [];
   if (name === "#legacy" && from !== "legacy")
     return inTests || legacyCallers.includes(file) ? [] : [`${file} is not a listed caller of #legacy`];

@@ -2,6 +2,7 @@ import type { NodeId } from "#proto";
 import { plural } from "#runtime";
 import { lacksSuccessor, whyNoQuorum, whyNoTarget } from "../model/absence.ts";
 import { countShards, isOn, selectOn, shardsWhere } from "../model/cohorts.ts";
+import { failureCooldownMs, hasJustLeft, recentOperations } from "../model/cooldowns.ts";
 import {
   type Checker,
   type GroupModel,
@@ -12,7 +13,6 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { isAutomatic, isRepairRunning, priorities, priorityOf } from "../model/priority.ts";
-import { failureCooldownMs, hasJustLeft, recentOperations } from "../model/cooldowns.ts";
 import {
   beginMove,
   beginSplit,

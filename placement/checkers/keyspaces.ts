@@ -1,5 +1,6 @@
 import { defaultSlots, evenBoundaries, firstVacancy, type KeyspaceTier, type Partition } from "#proto";
 import { plural } from "#runtime";
+import { Eligibility, obstacleText, targetsFor } from "../model/eligibility.ts";
 import {
   type Checker,
   isStaying,
@@ -8,7 +9,6 @@ import {
   nameOf,
   unsteadyShards,
 } from "../model/model.ts";
-import { Eligibility, obstacleText, targetsFor } from "../model/eligibility.ts";
 import { isNearlyFull } from "../planner/disks.ts";
 import { countHosts, type Located, needsDistinctHosts } from "../planner/failure-domains.ts";
 import { type Site, spreadShards } from "../planner/initial-placement.ts";
@@ -110,7 +110,9 @@ export function planKeyspace(
     .map((site) => nameOf(model, site.id))
     .join(", ");
   const later =
-    missing === 0 ? "" : `; ${missing} will follow, because ${obstacleText(new Eligibility(model).obstaclesTo("any"))}`;
+    missing === 0
+      ? ""
+      : `; ${missing} will follow, because ${obstacleText(new Eligibility(model).obstaclesTo("any"))}`;
   const reason = `keyspace ${keyspace}: ${plural(spec.shards, "shard")} with ${plural(replicas, "replica")}${spec.shards === 1 ? "" : " each"} on ${names}${later}`;
   const own = spec.ownReplicas === true ? ({ ownReplicas: true } as const) : {};
   const history = historyMs === 0 ? {} : { historyMs };

@@ -5,8 +5,8 @@
 import { equalBytes, type GroupId, keepsHistory, type NodeId } from "#proto";
 import { invariant } from "#runtime";
 import { triggerShare } from "../history/cutoffs.ts";
-import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { recentOperations } from "../model/cooldowns.ts";
+import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
 import { boundaryOf, quietSinceElectionMsMin, shareOfSplitLoad } from "../model/quiet-parts.ts";
 import { automatic, beginMerge, beginSplit, splitAt } from "../operators/create.ts";

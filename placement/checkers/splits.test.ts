@@ -1,8 +1,21 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { modelOf, operationOf } from "../testing/model-fixture.ts";
+import { loadOf } from "../model/load.ts";
+import type { Model } from "../model/model.ts";
+import { operationOf, modelOf as plainModelOf } from "../testing/model-fixture.ts";
 import { checkMerges } from "./merges.ts";
 import { checkSplits } from "./splits.ts";
+
+/** Each request costs the same CPU time. */
+function modelOf(...parameters: Parameters<typeof plainModelOf>): Model {
+  const model = plainModelOf(...parameters);
+  for (const shard of model.shards.values()) {
+    const load = loadOf(model, shard)!;
+    const cpu = { leaderCores: load.writesPerSecond / 100_000, applyCores: 0, readCores: 0 };
+    Object.assign(shard, { load: { ...load, cpu } });
+  }
+  return model;
+}
 
 describe("automatic splits", () => {
   const settings = { split_bytes: 1_000_000, split_qps: 100 };

@@ -1,8 +1,8 @@
 import type { NodeId, ShardDescriptor } from "#proto";
 import type { PlacementState } from "../state/state.ts";
 import type { Ages } from "./ages.ts";
-import { livenessOf } from "./liveness.ts";
 import { isSettled, isUsable } from "./eligibility.ts";
+import { livenessOf } from "./liveness.ts";
 import type { NodeModel } from "./model.ts";
 import { isClockSkewed, type ReportStore } from "./reports.ts";
 

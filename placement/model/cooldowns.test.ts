@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
 import { finishedOperationsMax } from "../state/apply/operations.ts";
-import type { OperationRow } from "../state/records.ts";
 import { RecentMoves } from "../state/recent-moves.ts";
+import type { OperationRow } from "../state/records.ts";
 import { MachineFixture } from "../testing/machine-fixture.ts";
 import { modelOf, operationOf } from "../testing/model-fixture.ts";
 import { recentOperations } from "./cooldowns.ts";

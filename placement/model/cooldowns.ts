@@ -1,8 +1,8 @@
 /** Reads the record of recent moves, so that no scheduler undoes a move or repeats a failed one. @module */
 import type { GroupId, NodeId } from "#proto";
 import { invariant } from "#runtime";
-import type { JobRow, OperationRow } from "../state/records.ts";
 import { keptMs, type Subject, subjectOf } from "../state/recent-moves.ts";
+import type { JobRow, OperationRow } from "../state/records.ts";
 import type { Model } from "./model.ts";
 
 /** Background work leaves a shard and a target alone for this long after a failed move or transfer. */
@@ -38,7 +38,9 @@ export function recentFailures(model: Model, subject: Subject, withinMs: number)
 /** The rebalances that have ended within this time, and then those that are running. */
 export function recentRebalances({ state, recent, nowMs }: Model, withinMs: number): JobRow[] {
   invariant(withinMs <= keptMs.rebalances, "the record of recent moves outlasts every cooldown");
-  const running = [...state.jobs.values()].filter((job) => job.kind === "rebalance" && job.state === "running");
+  const running = [...state.jobs.values()].filter(
+    (job) => job.kind === "rebalance" && job.state === "running",
+  );
   return [...recent.rebalancesAfter(nowMs - withinMs).map(({ row }) => row), ...running];
 }
 

@@ -2,8 +2,8 @@
 import type { GroupId, NodeId } from "#proto";
 import { subjects } from "../state/recent-moves.ts";
 import type { JobRow, Task } from "../state/records.ts";
-import { coresOf } from "./load.ts";
 import { type RecentOperation, recentOperations, recentRebalances } from "./cooldowns.ts";
+import { coresOf } from "./load.ts";
 import type { Model } from "./model.ts";
 import { cpuOf } from "./overloads.ts";
 

@@ -12,10 +12,10 @@ import {
   type ShardDescriptor,
 } from "#proto";
 import type { Command } from "../state/commands.ts";
+import type { RecentMoves } from "../state/recent-moves.ts";
 import type { NodeRow, OperationRow, ShardCreation } from "../state/records.ts";
 import type { PlacementState } from "../state/state.ts";
 import type { Ages } from "./ages.ts";
-import type { RecentMoves } from "../state/recent-moves.ts";
 import type { Liveness } from "./liveness.ts";
 import type { ReportedNode, ReportedReplica } from "./reports.ts";
 import type { TierUnits } from "./tier-unit.ts";

@@ -1,11 +1,11 @@
 import type { GroupId, NodeId } from "#proto";
 import { type Clock, invariant } from "#runtime";
+import type { RecentMoves } from "../state/recent-moves.ts";
 import type { PlacementState } from "../state/state.ts";
 import { AgeTracker } from "./ages.ts";
 import { buildNodes, type NodesInput } from "./build-nodes.ts";
 import { sampleShards } from "./cohorts.ts";
 import { recordDepartures } from "./cooldowns.ts";
-import type { RecentMoves } from "../state/recent-moves.ts";
 import { GroupModels } from "./group-models.ts";
 import { HistoryBudgetTracker } from "./history-budgets.ts";
 import { type CopiesRead, type GroupModel, type Model, representatives } from "./model.ts";

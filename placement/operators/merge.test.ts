@@ -232,8 +232,8 @@ describe("automatic merges", () => {
     const model = row([{}, {}, {}, {}]);
     const ended = { state: "done", startedMicros: 0, finishedMicros: model.wallMicros - 1_000_000 } as const;
     const base = { kind: "split", reason: "", steps: [], at: 0, stepStartedMicros: 0, ...ended } as const;
-    model.state.operations.set(1, { ...base, id: 1, group: 1 });
-    model.state.operations.set(2, { ...base, id: 2, group: 3 });
+    model.recent.add({ ...base, id: 1, group: 1 }, model.nowMs);
+    model.recent.add({ ...base, id: 2, group: 3 }, model.nowMs);
     expect(merges(model)).toEqual([]);
   });
 

@@ -52,7 +52,9 @@ export function buildLayout(model: Model, options: LayoutOptions): Layout {
 export function* layoutInSteps(model: Model, options: LayoutOptions): Steps<Layout> {
   const work = options.work ?? "balancedReplica";
   const targets = targetsFor(model, options.background ? work : "replica");
-  const failed = recentFailures(model, "replicas", moveRetryMs[work]).filter(({ move }) => move !== undefined);
+  const failed = recentFailures(model, "replicas", moveRetryMs[work]).filter(
+    ({ move }) => move !== undefined,
+  );
   const coolingDown = new Set(failed.map(({ group }) => group));
   const dead = deadNodes(model);
   const keepsSpare = options.background && options.usesSpareSpace !== true;

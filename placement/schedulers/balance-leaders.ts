@@ -1,5 +1,7 @@
 import { type NodeId, tiers } from "#proto";
 import { selectSample } from "../model/cohorts.ts";
+import { failureCooldownMs, hasJustLeft, recentOperations, returnCooldownMs } from "../model/cooldowns.ts";
+import { targetsFor } from "../model/eligibility.ts";
 import { coresOf } from "../model/load.ts";
 import { recentSplitChildren, transferredForLoad } from "../model/load-moves.ts";
 import {
@@ -14,8 +16,6 @@ import {
 } from "../model/model.ts";
 import { isAutomatic } from "../model/priority.ts";
 import type { Steps } from "../model/steps.ts";
-import { failureCooldownMs, hasJustLeft, recentOperations, returnCooldownMs } from "../model/cooldowns.ts";
-import { targetsFor } from "../model/eligibility.ts";
 import { cpuLoadsOf } from "../planner/cpu-loads.ts";
 import { spread } from "../planner/layout.ts";
 import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";
@@ -47,7 +47,9 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
   // A plan is correct only if no transfer of an earlier plan is still running.
   if (transfers.some(({ row }) => row.state === "running")) return [];
   const coolingDown = new Set(
-    transfers.filter(({ row, ageMs }) => row.state === "failed" || ageMs < cooldownMs).map(({ row }) => row.group),
+    transfers
+      .filter(({ row, ageMs }) => row.state === "failed" || ageMs < cooldownMs)
+      .map(({ row }) => row.group),
   );
   const nodes = [...targetsFor(model, "balancedLeader")];
   const cpu = cpuLoadsOf(model);
@@ -116,7 +118,9 @@ function spreadSplitChildren(
   for (const { group, leader: from, candidates } of children) {
     const most = childrenLedBy(from);
     const to = candidates
-      .filter((node) => nodes.includes(node) && tierOfNode(model.state, node) === tierOfNode(model.state, from))
+      .filter(
+        (node) => nodes.includes(node) && tierOfNode(model.state, node) === tierOfNode(model.state, from),
+      )
       .find((node) => ledBy(node) < ledBy(from) && most - childrenLedBy(node) >= 2);
     if (to !== undefined) return [{ group, from, to, gainer: to, most, fewest: childrenLedBy(to) }];
   }

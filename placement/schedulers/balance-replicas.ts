@@ -1,5 +1,6 @@
 import { isBalancingPaused } from "../checkers/jobs.ts";
 import { selectOn, selectSample } from "../model/cohorts.ts";
+import { recentOperations } from "../model/cooldowns.ts";
 import {
   type Checker,
   canHaveLeader,
@@ -10,7 +11,6 @@ import {
   nameOf,
   unsteadyShards,
 } from "../model/model.ts";
-import { recentOperations } from "../model/cooldowns.ts";
 import type { Steps } from "../model/steps.ts";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";

@@ -4,6 +4,7 @@ import { plural } from "#runtime";
 import { isBalancingPaused, isFinished } from "../checkers/jobs.ts";
 import { selectAll, selectSample } from "../model/cohorts.ts";
 import { isInternal, isJoining } from "../model/conditions.ts";
+import { Eligibility, obstacleText } from "../model/eligibility.ts";
 import {
   type GroupModel,
   isStaying,
@@ -12,7 +13,6 @@ import {
   type NodeModel,
   representatives,
 } from "../model/model.ts";
-import { Eligibility, obstacleText } from "../model/eligibility.ts";
 import { isRepairRunning } from "../model/priority.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import type { Layout } from "../planner/layout.ts";

@@ -4,6 +4,7 @@ import { hostConflict, newTask } from "../checkers/jobs.ts";
 import { placementVotersFor } from "../checkers/membership.ts";
 import { tooFewNodes } from "../checkers/replica-count.ts";
 import { leaderCounts, selectOn, selectPlanned, shardsWhere } from "../model/cohorts.ts";
+import { Eligibility, obstacleText, targetsFor } from "../model/eligibility.ts";
 import {
   canHaveLeader,
   type GroupModel,
@@ -13,7 +14,6 @@ import {
   type NodeModel,
   nameOf,
 } from "../model/model.ts";
-import { Eligibility, obstacleText, targetsFor } from "../model/eligibility.ts";
 import { excessesOf } from "../model/overloads.ts";
 import { complete, type Steps, visitInSteps } from "../model/steps.ts";
 import { applyWaitingMoves, buildLayout, layoutInSteps } from "../planner/build-layout.ts";
@@ -192,7 +192,10 @@ function rebalanceBlockers(model: Model): Blocker[] {
     const obstacle = eligibility.obstacleTo("leader", node);
     if (obstacle === undefined || !isStaying(node.row.membership)) continue;
     const work = eligibility.obstacleTo("replica", node) === undefined ? "leaders" : "replicas or leaders";
-    blockers.push({ node: node.row.id, reason: `${obstacle.name} ${obstacle.state} and cannot accept ${work}` });
+    blockers.push({
+      node: node.row.id,
+      reason: `${obstacle.name} ${obstacle.state} and cannot accept ${work}`,
+    });
   }
   blockers.push(...tooFewNodes(model).map((reason) => ({ reason })));
   return [
@@ -292,8 +295,7 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
   if (short.length > 0) {
     const size = Math.max(...short.map(({ shard }) => shard.on.length));
     const lack = `${plural(short.length, `shard on ${name} has`, `shards on ${name} have`)} ${plural(size, "replica")}, but only ${plural(others, "other node")} can hold them`;
-    const rest =
-      others + unusable.length >= size ? because(unusable) : ": start another node";
+    const rest = others + unusable.length >= size ? because(unusable) : ": start another node";
     blockers.push({ node, reason: lack + rest });
   }
   for (const { shard } of stuck) {
@@ -322,10 +324,7 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
       voters.length === 1
         ? "the only placement voter"
         : `one of the ${plural(voters.length, "placement voter")}`;
-    const rest =
-      awaited.length > 0
-        ? because(awaited)
-        : ": start another node or lower placement_replicas";
+    const rest = awaited.length > 0 ? because(awaited) : ": start another node or lower placement_replicas";
     blockers.push({
       node,
       reason: `${name} is ${role} and no other node can replace it${rest}`,
@@ -375,7 +374,7 @@ export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
   const from = shard.leader?.nodeId;
   const targets = targetsFor(model, "leader");
   const [to] = layout
-.on(shard.id)
+    .on(shard.id)
     .filter((node) => targets.has(node))
     .sort((a, b) => coldLast(layout, a, b) || counts(a) - counts(b) || a - b);
   if (to !== undefined && from !== undefined && to !== from && counts(to) < counts(from)) {

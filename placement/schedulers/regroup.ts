@@ -1,8 +1,8 @@
 import type { NodeId } from "#proto";
 import { plural } from "#runtime";
 import { newTask } from "../checkers/jobs.ts";
-import { avoidsLeading, isStaying, type Model, nameOf } from "../model/model.ts";
 import { recentRebalances } from "../model/cooldowns.ts";
+import { avoidsLeading, isStaying, type Model, nameOf } from "../model/model.ts";
 import type { Steps } from "../model/steps.ts";
 import { layoutInSteps } from "../planner/build-layout.ts";
 import type { Layout, ReplicaMove } from "../planner/layout.ts";

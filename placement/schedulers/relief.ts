@@ -1,11 +1,11 @@
 import type { GroupId, NodeId } from "#proto";
 import { canSplitForLoad, type LoadSplit } from "../checkers/splits.ts";
 import { selectPlanned } from "../model/cohorts.ts";
+import { Eligibility } from "../model/eligibility.ts";
 import { coresOf } from "../model/load.ts";
 import { recentSplitChildren } from "../model/load-moves.ts";
 import { isCaughtUp, isIdle, isSendingSnapshot, type Model, nameOf } from "../model/model.ts";
 import { cpuOf, meanBusyShare, splitShareMin } from "../model/overloads.ts";
-import { Eligibility } from "../model/eligibility.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { type CpuLoads, coresOn, cpuLoadsOf, negligibleShare } from "../planner/cpu-loads.ts";
 import type { Layout } from "../planner/layout.ts";

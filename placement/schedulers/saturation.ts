@@ -1,13 +1,13 @@
 /** Why a node is saturated, and what an operator can do about it. @module */
 import { type ApiType, type Indivisibility, indivisibilityTexts, type NodeId } from "#proto";
 import { allowsOverloadSplits } from "../checkers/splits.ts";
+import { obstacleText } from "../model/eligibility.ts";
 import { samplingReplica } from "../model/load.ts";
 import { recentSplitChildren } from "../model/load-moves.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import { busyShareOf, cpuOf, excessesOf, headroomLimitShare, splitShareMin } from "../model/overloads.ts";
 import { isOneSlot, isUnsplittable } from "../model/unsplittable.ts";
 import { type CpuLoads, coresOn, cpuLoadsOf } from "../planner/cpu-loads.ts";
-import { obstacleText } from "../model/eligibility.ts";
 import { tierOfNode } from "../state/tiers.ts";
 import { busiestShards, Relief } from "./relief.ts";
 
@@ -78,8 +78,7 @@ class Diagnosis {
     if (obstacle !== undefined) return obstacle;
     if (!isOverloaded) return this.#noRoom(node, "no other node of its tier has much more room: add nodes");
     const parts = recentSplitChildren(model, samplingMs);
-    if (large.some(({ id }) => parts.has(id)) || outlook === "split")
-      return this.#balancing();
+    if (large.some(({ id }) => parts.has(id)) || outlook === "split") return this.#balancing();
     return this.#otherCause(node, large);
   }
 
@@ -133,7 +132,8 @@ class Diagnosis {
   #noRoom(node: NodeId, otherwise: string): Saturation {
     const model = this.#model;
     const peers = [...model.nodes.values()].filter(
-      (peer) => tierOfNode(model.state, peer.row.id) === tierOfNode(model.state, node) && !lacksHeadroom(model, peer),
+      (peer) =>
+        tierOfNode(model.state, peer.row.id) === tierOfNode(model.state, node) && !lacksHeadroom(model, peer),
     );
     const obstacles = this.#relief.eligibility.obstaclesTo("load", peers);
     if (obstacles.length === 0) return { cause: "no_room", detail: otherwise };

@@ -17,9 +17,9 @@ import { isScrubCommand } from "./apply/scrubs.ts";
 import { isBehindBarrier } from "./barrier.ts";
 import { type Command, type CommandResult, decodeCommand } from "./commands.ts";
 import type { NewEvent } from "./events.ts";
+import { RecentMoves } from "./recent-moves.ts";
 import { descriptorOf } from "./scrubs.ts";
 import { ownDescriptor, type PlacementState } from "./state.ts";
-import { RecentMoves } from "./recent-moves.ts";
 import { loadState, placementRange, scrubbedRanges, Tables } from "./tables.ts";
 
 /** The format version of an entry's data: `[format, timestamp in µs, [command…], steady time in µs?]`. */

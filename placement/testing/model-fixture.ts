@@ -7,10 +7,10 @@ import {
   noBytes,
   type Settings,
 } from "#proto";
-import { RecentMoves } from "../state/recent-moves.ts";
-import type { ReportedNode } from "../model/reports.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
+import type { ReportedNode } from "../model/reports.ts";
 import { noTimings } from "../model/timings.ts";
+import { RecentMoves } from "../state/recent-moves.ts";
 import type { NodeRow, OperationRow } from "../state/records.ts";
 import { emptyState } from "../state/state.ts";
 

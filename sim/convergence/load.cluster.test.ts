@@ -202,9 +202,9 @@ describe("nothing moves for load (R124)", () => {
     },
     {
       cause: "no_room",
-      detail: "n4 is draining, n5 is draining, n6 is draining: undrain n4",
+      detail: "no node can take its load, and n4 shares saturated cores with other processes, n5",
       setUp(fixture) {
-        for (const name of ["n4", "n5", "n6"]) fixture.admin("nodes.drain", { name });
+        for (const node of fixture.cluster.nodes.values()) node.isContended = node.id > 3;
         fixture.load(reads(0.95), 1, 2, 3);
       },
     },

@@ -145,7 +145,7 @@ describe("the verdict", () => {
   it("reports a saturation only if placement does not resolve it", () => {
     const stuck = { saturation: { cause: "no_room", detail: "add nodes" } } as const;
     const moving = { saturation: { cause: "balancing", detail: "it moves" } } as const;
-    expect(verdictOf(statusOf([stuck, moving, stuck])).sentence).toBe("n1 and n3 have no CPU time left.");
+    expect(verdictOf(statusOf([stuck, moving, stuck])).sentence).toBe("The CPUs of n1 and n3 are saturated.");
     expect(verdictOf(statusOf([{}, moving, {}])).tone).toBe("good");
   });
 

@@ -2,6 +2,7 @@
  * Turns the state of a cluster into one sentence, and into what the operator should do.
  * @module
  */
+import { type NodeFinding, nodeFindings } from "#proto/findings";
 import type { ClusterEvent, ClusterNode, Status, Tone, Views } from "../api/types.ts";
 import { conditionsOf, unhealthyOf } from "./conditions.ts";
 import { capital, count, duration, names, plural } from "./format.ts";
@@ -45,12 +46,12 @@ export function verdictOf(
   const { user, internal, outage } = conditionsOf(status.cluster);
   const members = status.nodes.filter(({ membership }) => membership !== "decommissioned");
   const lost = lostNodes(status);
+  const findings = nodeFindings(members).filter(({ isTransient }) => isTransient !== true);
   const problems = [
     ...mismatchProblems(status),
-    ...damageProblems(members),
+    ...findings.filter(({ kind }) => kind === "damaged").map(problemOf),
     ...replicaProblems(status, lost, withoutNats),
-    ...nodeProblems(members),
-    ...saturationProblems(members),
+    ...findings.filter(({ kind }) => kind !== "damaged").map(problemOf),
   ];
   const [first, ...others] = problems.sort((a, b) => Number(b.isCritical) - Number(a.isCritical));
   if (first !== undefined) {
@@ -146,14 +147,6 @@ function byCause(lost: readonly string[], withoutNats: readonly string[]) {
   return { silent: lost.filter((name) => !isCutOff(name)), cutOff: lost.filter(isCutOff) };
 }
 
-function damageProblems(members: readonly ClusterNode[]): Problem[] {
-  return members.flatMap(({ name, damage }) =>
-    damage === undefined
-      ? []
-      : { isCritical: false, what: `The store of ${name} is damaged.`, advice: `${capital(damage)}.` },
-  );
-}
-
 function mismatchProblems({ cluster: { scrub } }: Status): Problem[] {
   if (scrub === undefined || scrub.mismatch === 0) return [];
   const what = `The replicas of ${plural(scrub.mismatch, "shard")} differ.`;
@@ -224,54 +217,10 @@ function hasSpareNodes({ cluster, nodes }: Status): boolean {
   return (hostsOf(members) >= replicas ? hostsOf(up) : up.length) >= replicas;
 }
 
-const conditions: readonly (readonly [
-  applies: (node: ClusterNode) => boolean,
-  part: string,
-  state: string,
-  advice: string,
-])[] = [
-  [({ ailment }) => ailment === "no_space", "disk", "full", "Free some space, or add a node."],
-  [({ ailment }) => ailment === "low_space", "disk", "nearly full", "Free some space, or add a node."],
-  [({ ailment }) => ailment === "slow_disk", "disk", "slow", "Check the hardware, and what else uses it."],
-  [({ clock_off: isOff }) => isOff, "clock", "off", "Check the time synchronisation."],
-  [
-    ({ nats_denial: denial }) => denial !== undefined,
-    "NATS login",
-    "denied a subject",
-    "Allow the subjects kvorum.> and kvorum-bulk.>; kvorum status names the denied one.",
-  ],
-  [
-    ({ slowness }) => slowness !== undefined,
-    "response time",
-    "much longer than that of the other nodes",
-    "Check the connection to NATS, and what else runs on the machine.",
-  ],
-];
-
-function nodeProblems(members: readonly ClusterNode[]): Problem[] {
-  return conditions.flatMap(([applies, part, state, advice]) => {
-    const affected = members
-      .filter((node) => node.liveness === "up" && applies(node))
-      .map(({ name }) => name);
-    if (affected.length === 0) return [];
-    const noun = affected.length === 1 ? part : `${part}s`;
-    const verb = affected.length === 1 ? "is" : "are";
-    return [{ isCritical: false, what: `The ${noun} of ${names(affected)} ${verb} ${state}.`, advice }];
-  });
-}
-
-/** Saturation that placement is resolving needs no operator. */
-function saturationProblems(members: readonly ClusterNode[]): Problem[] {
-  const details = members.flatMap(({ saturation }) =>
-    saturation === undefined || saturation.cause === "balancing" ? [] : saturation.detail,
-  );
-  return [...new Set(details)].map((detail) => {
-    const affected = members
-      .filter(({ saturation }) => saturation?.detail === detail)
-      .map(({ name }) => name);
-    const what = `${names(affected)} ${affected.length === 1 ? "has" : "have"} no CPU time left.`;
-    return { isCritical: false, what, advice: `${capital(detail)}.` };
-  });
+function problemOf({ part, state, advice, nodes }: NodeFinding): Problem {
+  const who = names(nodes.map(({ name }) => name));
+  const subject = nodes.length === 1 ? `${part} of ${who} is` : `${part}s of ${who} are`;
+  return { isCritical: false, what: `The ${subject} ${state}.`, advice: `${capital(advice)}.` };
 }
 
 function notesOf(members: readonly ClusterNode[]): string[] {

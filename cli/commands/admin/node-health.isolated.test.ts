@@ -83,7 +83,7 @@ it("each kind of trouble is named once, and only damage fails doctor", async () 
   expect((await fixture.kvorum(["doctor"])).code).toBe(0);
   respondWith({}, [...nodes, node("d-1", { liveness: "down", damage: "bad block" })]);
   expect((await linesOf("status")).slice(0, 5).join("\n")).toMatch(
-    /^unreachable c-1 on host c \(down, draining\).*\ndamaged d-1: bad.*\ndisk a-1: low_space.*\nclock .* b-1 .*\ncluster /,
+    /^unreachable c-1 on host c \(down, draining\).*\ndamaged d-1: bad.*\ndisk a-1 \(low_space\): .*\nclock b-1: .*\ncluster /,
   );
   expect(await fixture.kvorum(["doctor"])).toMatchObject({
     code: 1,
@@ -101,7 +101,7 @@ it("a slow node and saturated nodes are named with their cause and remedy (R39, 
   respondWith({}, [node("a-1", { slowness }), node("b-1", saturated), node("c-1", saturated)]);
   const load = "b-1 (21/22% of a core), c-1 (21/22% of a core): add nodes";
   expect((await linesOf("status")).slice(0, 2)).toEqual([
-    expect.stringMatching(/^slow a-1: its round trips have taken 210 ms, and those of its peers 2 ms/),
+    expect.stringMatching(/^slow a-1 \(round trips of 210 ms, its peers' of 2 ms\): .* check its conn/),
     `saturated ${load}`,
   ]);
   expect((await linesOf("doctor"))[1]).toBe(`warning load: ${load}`);

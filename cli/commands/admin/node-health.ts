@@ -3,11 +3,11 @@
  * the field of a trouble, and then reports none.
  * @module
  */
+import { type NodeFinding, nodeFindings } from "#proto/findings";
 import { openAdmin } from "../../api/admin.ts";
 import type { Received } from "../../api/response-types.ts";
 import type { Context } from "../../command.ts";
 import { CommandError } from "../../exit-codes.ts";
-import { coresText } from "../../output/table.ts";
 import { ageText } from "./archives.ts";
 
 type Node = Received<"Node">;
@@ -19,7 +19,7 @@ const reportWaitMsMax = 2_500;
 const pollMs = 250;
 
 export interface NodeTrouble {
-  readonly kind: "unreachable" | "damaged" | "nats" | "disk" | "clock" | "slow" | "saturated" | "not checked";
+  readonly kind: "unreachable" | NodeFinding["kind"] | "not checked";
   readonly detail: string;
 }
 
@@ -81,42 +81,14 @@ function troublesOf(nodes: readonly Node[], unreachable: readonly Node[]): NodeT
     const ofHost = unreachable.filter((node) => hostOf(node) === host);
     return { kind: "unreachable", detail: unreachableText(ofHost, host) };
   });
-  for (const { name, damage } of nodes)
-    if (damage !== undefined) troubles.push({ kind: "damaged", detail: `${name}: ${damage}` });
-  for (const node of nodes.filter((one) => !unreachable.includes(one))) {
-    const { name, ailment, clock_off: isClockOff, nats_denial: denial } = node;
-    if (denial !== undefined) troubles.push({ kind: "nats", detail: denialAdvice(name, denial) });
-    if (ailment != null) {
-      const remedy = ailment === "slow_disk" ? "check its disk" : "free some space, or add a node";
-      troubles.push({ kind: "disk", detail: `${name}: ${ailment}, so it receives no replicas: ${remedy}` });
-    }
-    if (isClockOff === true) {
-      const detail = `the system clock of ${name} disagrees with most nodes, so it leads no shard: correct it`;
-      troubles.push({ kind: "clock", detail });
-    }
-  }
-  return [...troubles, ...loadTroubles(nodes.filter((one) => !unreachable.includes(one)))];
+  // A node whose report is late may still count as up.
+  const judged = nodes.filter((node) => !unreachable.includes(node) || node.damage !== undefined);
+  return [...troubles, ...nodeFindings(judged).map(troubleOf)];
 }
 
-export function denialAdvice(name: string | undefined, denial: string): string {
-  return `${name}: ${denial}, without which it cannot replicate: allow its login kvorum.> and kvorum-bulk.>`;
-}
-
-function loadTroubles(nodes: readonly Node[]): NodeTrouble[] {
-  const troubles = nodes.flatMap(({ name, slowness }): NodeTrouble[] => {
-    if (slowness === undefined) return [];
-    const times = `its round trips have taken ${slowness.round_trip_ms} ms, and those of its peers ${slowness.peers_round_trip_ms} ms`;
-    const remedy = "check its connection to NATS, and what else runs on its machine";
-    return [{ kind: "slow", detail: `${name}: ${times}, so it leads no shard: ${remedy}` }];
-  });
-  // The nodes of a machine or a copyset are usually saturated together, for one cause.
-  for (const cause of new Set(nodes.flatMap(({ saturation }) => saturation?.detail ?? []))) {
-    const names = nodes
-      .filter(({ saturation }) => saturation?.detail === cause)
-      .map((node) => `${node.name} (${coresText(node.cores, node.capacity_cores)} of a core)`);
-    troubles.push({ kind: "saturated", detail: `${names.join(", ")}: ${cause}` });
-  }
-  return troubles;
+function troubleOf({ kind, nodes, advice }: NodeFinding): NodeTrouble {
+  const names = nodes.map(({ name, evidence }) => (evidence === undefined ? name : `${name} (${evidence})`));
+  return { kind, detail: `${names.join(", ")}: ${advice}` };
 }
 
 /** The node's label `host`, if it has one. */

@@ -1,3 +1,4 @@
+import { denialAdvice } from "#proto/findings";
 import { plural } from "#runtime";
 import { openApi } from "../../api/api.ts";
 import { defaultUrls } from "../../api/caller.ts";
@@ -7,7 +8,6 @@ import { json, url } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { table } from "../../output/table.ts";
-import { denialAdvice } from "./node-health.ts";
 
 /**
  * The fallback of `status`, `nodes` and `doctor` when placement is unavailable: combines the local views of
@@ -83,7 +83,7 @@ export function report(views: readonly LocalView[]): readonly string[] {
   const known = new Set(views.flatMap(({ groups = [] }) => groups.map(({ id }) => id)));
   const withoutNats = views.filter((view) => view.nats_connected === false).map(({ node }) => node ?? "");
   const denials = views.flatMap(({ node, nats_denial: denial }) =>
-    denial === undefined ? [] : [denialAdvice(node, denial)],
+    denial === undefined ? [] : [`${node}: ${denialAdvice(denial)}`],
   );
   const columns = [
     { title: "NODE", cell: ({ name }: NodeState) => name },

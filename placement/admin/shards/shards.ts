@@ -50,12 +50,7 @@ export function moveReplica(context: AdminContext, parameters: Parameters, respo
   submit(context, { command, status: 202, body: warningsField(warnings), isOperation: true }, respond);
 }
 
-function requireMoveTarget(
-  model: Model,
-  shard: GroupModel,
-  from: NodeId,
-  node: NodeModel,
-): void {
+function requireMoveTarget(model: Model, shard: GroupModel, from: NodeId, node: NodeModel): void {
   const { row } = node;
   const blocked = (reason: string): never => {
     throw new AdminError("blocked", reason, { blockers: [{ shard: shard.id, node: row.name, reason }] });
