@@ -76,7 +76,11 @@ describe("the cluster version (R11)", () => {
     };
     for (const [i, supports] of said.entries()) {
       const node = model.nodes.get(i + 1);
-      Object.assign(node ?? {}, { liveness: i === 1 ? "down" : "up", row: { ...node?.row, supports } });
+      Object.assign(node ?? {}, {
+        liveness: i === 1 ? "down" : "up",
+        reported: undefined,
+        row: { ...node?.row, supports },
+      });
     }
     expect(raiseClusterVersion(model)).toEqual(
       want === undefined ? [] : [{ name: "cluster.raise", version: want }],

@@ -83,7 +83,7 @@ function troublesOf(nodes: readonly Node[], unreachable: readonly Node[]): NodeT
   });
   // A node whose report is late may still count as up.
   const judged = nodes.filter((node) => !unreachable.includes(node) || node.damage !== undefined);
-  return [...troubles, ...nodeFindings(judged).map(troubleOf)];
+  return [...troubles, ...nodeFindings(judged as Parameters<typeof nodeFindings>[0]).map(troubleOf)];
 }
 
 function troubleOf({ kind, nodes, advice }: NodeFinding): NodeTrouble {
