@@ -11,6 +11,12 @@ import { changingNodes } from "./load-moves.ts";
 import { isStaying, type Model, type NodeModel, settledAfterMs } from "./model.ts";
 import { cpuOf } from "./overloads.ts";
 
+/** The moves that placement starts by itself, and so retries after a failure. */
+export type BackgroundMove = "balancedReplica" | "decommissionedReplica" | "repairedReplica" | "lastResortReplica";
+
+/** The rows of `exclusions`. */
+export type Work = BackgroundMove | "any" | "placementReplica" | "replica" | "plannedTask" | "leader" | "balancedLeader" | "load";
+
 /** Why a node may not receive some work. */
 export interface Obstacle {
   /** The node's name. */
@@ -25,14 +31,14 @@ type Reason = Omit<Obstacle, "name">;
 type Condition<Context = unknown> = (node: Node, context: Context) => Reason | undefined;
 
 /** The delay before a failed move is retried, for its shard and its target. */
-export const moveRetryMs = {
+export const moveRetryMs: Readonly<Record<BackgroundMove, number>> = {
   balancedReplica: failureCooldownMs,
   /** An operator is waiting. */
   decommissionedReplica: 15_000,
   /** One more failure may cost the quorum. */
   repairedReplica: 5_000,
   lastResortReplica: 5_000,
-} as const;
+};
 
 const tryLater = "try again in a minute";
 
@@ -103,7 +109,7 @@ const healthyDisk = [noSpace, lowSpace, slowDisk];
 const settled = [...usable, ...healthyDisk, slow, stopping, starting];
 
 /** The conditions that exclude a node from each kind of work. The first that applies gives the reason. */
-const exclusions = {
+const exclusions: Readonly<Record<Work, readonly Condition<Eligibility>[]>> = {
   /** Every kind of work, and a single move whose target an operator has named. */
   any: usable,
   /** A learner without space fails at once, and would be added again without end. */
@@ -122,9 +128,7 @@ const exclusions = {
   balancedLeader: [...settled, failing, failedTransfer],
   /** A leadership or replica that relieves an overloaded node (R124). */
   load: [...settled, failing, failedTransfer, unmeasured, contended, changing],
-} satisfies Record<string, readonly Condition<Eligibility>[]>;
-
-export type Work = keyof typeof exclusions;
+};
 
 export function isUsable(node: Node): boolean {
   return usable.every((condition) => condition(node, undefined) === undefined);

@@ -2,7 +2,7 @@ import type { GroupId, NodeId } from "#proto";
 import { lowSpaceThresholdBytes } from "#storage";
 import { cohortsOf, type Selection, selectAll } from "../model/cohorts.ts";
 import { recentFailures, recentOperations, returnCooldownMs } from "../model/cooldowns.ts";
-import { moveRetryMs, targetsFor } from "../model/eligibility.ts";
+import { type BackgroundMove, moveRetryMs, targetsFor } from "../model/eligibility.ts";
 import { relievedNodes } from "../model/load-moves.ts";
 import {
   bytesOf,
@@ -36,7 +36,7 @@ import { Layout, type LayoutNode, type LayoutShard, type Placed } from "./layout
  */
 interface LayoutOptions {
   readonly background: boolean;
-  readonly work?: keyof typeof moveRetryMs;
+  readonly work?: BackgroundMove;
   readonly pinMismatched?: boolean;
   readonly pinOn?: ReadonlySet<NodeId>;
   readonly usesSpareSpace?: boolean;

@@ -29,9 +29,7 @@ export const balanceLoad: Checker = (model) => {
   const steps = relief.steps({ mayMove, sources: relief.sources.map(withoutRestlessShards(model)) });
   if (steps.length === 0) {
     // Several nodes of a copyset may need the same split.
-    const splits = relief.sources
-      .map(({ node }) => relief.outlookOf(node))
-      .flatMap((outlook) => (outlook.kind === "split" ? outlook.split : []));
+    const splits = relief.sources.flatMap((source) => relief.neededSplit(source) ?? []);
     return loadSplits(model, [
       ...new Map(splits.toReversed().map((split) => [split.shard.id, split])).values(),
     ]);

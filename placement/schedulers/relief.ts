@@ -30,11 +30,6 @@ const shardsPerSourceMax = 64;
 /** A split is made only if a part with this fraction of the load could then move. */
 const smallestPart = 1 / 4;
 
-/** A split is chosen only if no transfer or move of a whole shard can relieve the node. */
-export type Outlook =
-  | { readonly kind: "postponed" | "relocation" | "blocked" }
-  | { readonly kind: "split"; readonly split: LoadSplit };
-
 /** What could take load off some overloaded nodes, in one model. */
 export class Relief {
   readonly eligibility: Eligibility;
@@ -92,13 +87,22 @@ export class Relief {
    * What balancing does for an overloaded node. It is `postponed` while its load is changing or other nodes
    * are busier.
    */
-  outlookOf(node: NodeId): Outlook {
-    if (!this.#hasRoomElsewhere) return { kind: "blocked" };
+  outlookOf(node: NodeId): "postponed" | "relocation" | "split" | "blocked" {
+    if (!this.#hasRoomElsewhere) return "blocked";
     const source = this.sources.find((one) => one.node === node);
-    if (source === undefined) return { kind: "postponed" };
-    if (this.steps({ mayMove: true, sources: [source] }).length > 0) return { kind: "relocation" };
-    const split = this.#splitFor(source);
-    return split === undefined ? { kind: "blocked" } : { kind: "split", split };
+    if (source === undefined) return "postponed";
+    if (this.#canRelocate(source)) return "relocation";
+    return this.#splitFor(source) === undefined ? "blocked" : "split";
+  }
+
+  /** The split for a source that no transfer or move of a whole shard can relieve. */
+  neededSplit(source: Source): LoadSplit | undefined {
+    const split = this.#hasRoomElsewhere ? this.#splitFor(source) : undefined;
+    return split === undefined || this.#canRelocate(source) ? undefined : split;
+  }
+
+  #canRelocate(source: Source): boolean {
+    return this.steps({ mayMove: true, sources: [source] }).length > 0;
   }
 
   #splitFor({ node, shards }: Source): LoadSplit | undefined {

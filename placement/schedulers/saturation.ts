@@ -66,7 +66,7 @@ class Diagnosis {
   of(node: NodeId, isOverloaded: boolean): Saturation {
     const model = this.#model;
     const isContended = this.#cpu.node(node)?.isContended === true;
-    const outlook = isOverloaded ? this.#relief.outlookOf(node).kind : "blocked";
+    const outlook = isOverloaded ? this.#relief.outlookOf(node) : "blocked";
     if (outlook === "relocation" || outlook === "postponed") return this.#balancing();
     if (isContended) {
       const detail =
