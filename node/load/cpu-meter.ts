@@ -130,7 +130,10 @@ export class CpuMeter {
     const contended = this.#samples.filter(isContended).length;
     this.#cpu = { cores, capacityCores, ...(2 * contended > this.#samples.length && { isContended: true }) };
     const workUsPerSecond = (1000 * (now.workUs - oldest.workUs)) / (now.atMs - oldest.atMs);
-    this.#coresPerUs = Math.min(cores / Math.max(idleUsPerSecond, workUsPerSecond), scaleMax / 1_000_000);
+    // Both times have the same floor. Otherwise equal replicas on two idle nodes would report unequal loads.
+    const usedUsPerSecond = Math.max(idleUsPerSecond, 1_000_000 * cores);
+    const scale = usedUsPerSecond / Math.max(idleUsPerSecond, workUsPerSecond);
+    this.#coresPerUs = Math.min(scale, scaleMax) / 1_000_000;
     const requests = Math.max(1, now.requests - oldest.requests);
     this.#routedShare = Math.min(1, (now.routed - oldest.routed) / requests);
   }
