@@ -12,10 +12,22 @@ import { isStaying, type Model, type NodeModel, settledAfterMs } from "./model.t
 import { cpuOf } from "./overloads.ts";
 
 /** The moves that placement starts by itself, and so retries after a failure. */
-export type BackgroundMove = "balancedReplica" | "decommissionedReplica" | "repairedReplica" | "lastResortReplica";
+export type BackgroundMove =
+  | "balancedReplica"
+  | "decommissionedReplica"
+  | "repairedReplica"
+  | "lastResortReplica";
 
 /** The rows of `exclusions`. */
-export type Work = BackgroundMove | "any" | "placementReplica" | "replica" | "plannedTask" | "leader" | "balancedLeader" | "load";
+export type Work =
+  | BackgroundMove
+  | "any"
+  | "placementReplica"
+  | "replica"
+  | "plannedTask"
+  | "leader"
+  | "balancedLeader"
+  | "load";
 
 /** Why a node may not receive some work. */
 export interface Obstacle {
