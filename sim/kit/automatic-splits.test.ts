@@ -156,7 +156,11 @@ describe("a shard splits by load", () => {
 
   it("with a key that has half of the load, around that key and then no further", async () => {
     await using fixture = await Fixture.start();
-    await fixture.load(30, (kv, random) => kv.put(random.chance(0.5) ? "0" : padded(random.below(1e4)), "v"));
+    // One client would send its concurrent writes of the key as one request, which costs less CPU time.
+    const clients = Array.from({ length: 10 }, () => fixture.client());
+    await fixture.load(30, (_kv, random, number) =>
+      clients[number % 10]!.put(random.chance(0.5) ? "0" : padded(random.below(1e4)), "v"),
+    );
     expect(await fixture.shards()).toHaveLength(3);
     await fixture.expectSpread(0.6);
   });
