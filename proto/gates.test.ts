@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { supportedClusterVersion } from "./cluster-version.ts";
+import { previousClusterVersion, supportedClusterVersion } from "./cluster-version.ts";
 import { gates, hasFeature } from "./gates.ts";
 
 it("R11: the newest gate is the version that this build supports", () => {
@@ -7,6 +7,11 @@ it("R11: the newest gate is the version that this build supports", () => {
 });
 
 it("R11: a cluster has a feature from its gate on, and none without a version", () => {
-  const versions = [undefined, null, 1, gates.scrub - 1, gates.scrub, gates.scrub + 1];
-  expect(versions.filter((version) => hasFeature(version, "scrub"))).toEqual([gates.scrub, gates.scrub + 1]);
+  const since = gates.lastingKeys;
+  const versions = [undefined, 1, since - 1, since, since + 1];
+  expect(versions.filter((version) => hasFeature(version, "lastingKeys"))).toEqual([since, since + 1]);
+});
+
+it("R141: only features that the previous release lacks have a gate", () => {
+  expect(Object.values(gates).filter((version) => version <= previousClusterVersion)).toEqual([]);
 });

@@ -38,7 +38,7 @@ export {
   KvorumError,
   type Outcome,
 } from "./errors.ts";
-export { type Feature, gates, hasFeature, missingFeatureText } from "./gates.ts";
+export { type Feature, hasFeature, missingFeatureText } from "./gates.ts";
 export {
   type Address,
   addressOf,
@@ -191,7 +191,6 @@ export {
   type Prepare,
   readAddress,
   readIntegers,
-  stepMinClusterVersion,
   type TxnPart,
   type TxnTry,
   txnReadBytesMax,
@@ -304,7 +303,6 @@ export {
   type Provenance,
   readCommitTime,
   readTimeMicros,
-  untimedStepDetail,
 } from "./log/provenance.ts";
 export {
   decodePurge,
@@ -364,7 +362,6 @@ export {
   ttlMsMax,
   txnItems,
   txnKeys,
-  txnMinClusterVersion,
   txnOpsMax,
 } from "./log/txn.ts";
 export {

@@ -345,10 +345,7 @@ function importViolations(file: string, name: string): string[] {
   // The client ships alone, so it holds the framing and the backoff that these modules share with it.
   if (name === "#client/shared" && (sharingWithClient.includes(from) || inTests)) return [];
   // Leaves that commands and the dashboard load without the rest of their module.
-  if (
-    /^#proto\/(findings|gates|times|responses)$/.test(name) &&
-    ["cli", "backup", "sim", "web"].includes(from)
-  )
+  if (/^#proto\/(findings|times|responses)$/.test(name) && ["cli", "backup", "sim", "web"].includes(from))
     return [];
   if (name === "#legacy" && from !== "legacy")
     return inTests || legacyCallers.includes(file) ? [] : [`${file} is not a listed caller of #legacy`];
@@ -357,7 +354,7 @@ function importViolations(file: string, name: string): string[] {
     const entry = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);
     // `kvorum demo` is shipped, and takes only the checker of histories from the simulator.
     const target = entry
-      .replace(/^(node|client|test)\/[\w-]+$/, "$1")
+      .replace(/^(node|client|test|runtime)\/[\w-]+$/, "$1")
       .replace(/^sim\/checker$/, "sim")
       .replace(/\/testing(\/.+)?$/, "");
     if (modules[target] === undefined) return [`${file}: ${name} is not the entry point of a module`];

@@ -6,7 +6,6 @@
  */
 
 import { encodeTransient, FieldReader, ProtocolError } from "../codec/msgpack.ts";
-import { gates } from "../gates.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import { type Fingerprint, isCommandId } from "./idempotency.ts";
 import { type Provenance, provenanceFields, readProvenance, readTimeMicros } from "./provenance.ts";
@@ -166,20 +165,6 @@ const tagValues = Object.values(tags);
 
 export function encodeCommitStep(step: CommitStep): Uint8Array {
   return encodeTransient([tags[step.kind], ...stepFields(step)]);
-}
-
-/**
- * The cluster version from which a step may be proposed. Earlier builds would ignore its options and diverge
- * (R11).
- */
-export function stepMinClusterVersion(step: CommitStep): number {
-  if (step.kind === "check_purge" || (step.kind === "decide" && step.abortId !== undefined))
-    return gates.lastingKeys;
-  const hasOption =
-    "part" in step
-      ? step.provenance !== undefined || step.part.ranges.some((range) => range.countsSlots === true)
-      : step.kind === "finish" && (step.skipsReceipt === true || step.commitMicros !== undefined);
-  return hasOption ? gates.stepOptions : gates.commitSteps;
 }
 
 function stepFields(step: CommitStep): readonly unknown[] {

@@ -4,7 +4,6 @@
  */
 
 import { FieldReader, ProtocolError } from "../codec/msgpack.ts";
-import { gates } from "../gates.ts";
 import { timeMicrosMax } from "../times.ts";
 
 /** Maximum length of each field of an attribution, in UTF-8. */
@@ -18,7 +17,7 @@ export interface Attribution {
   readonly action: string;
   /**
    * A purge of the write's keys follows, so its deletes save no value, and need no space (R120). A
-   * transaction over several shards ignores it. Needs `gates.purgedCopies`.
+   * transaction over several shards ignores it.
    */
   readonly isPurge?: boolean | undefined;
 }
@@ -86,7 +85,7 @@ export function readTimeMicros(f: FieldReader): number {
   return micros;
 }
 
-/** A commit time is a trailing field, which transactions below `gates.commitTimes` lack. */
+/** A commit time is a trailing field, which the entries of cluster version 5 lack. */
 export function commitTimeFields(commitMicros: number | undefined): readonly unknown[] {
   return commitMicros === undefined ? [] : [commitMicros];
 }
@@ -103,10 +102,3 @@ export function readCommitTime(
   const commitMicros = f.optional(read);
   return commitMicros === undefined ? {} : { commitMicros };
 }
-
-/**
- * How a shard with key history rejects a step without a provenance. A router of this build then knows the
- * cluster version, and starts again. The text is a wire format and must not change: shards of release
- * 406752c1 send nothing else that identifies this rejection, and its routers compare the text too.
- */
-export const untimedStepDetail: string = `this router is below cluster version ${gates.commitTimes}, which a transaction over several shards needs in a keyspace with key history: upgrade it`;

@@ -1,7 +1,6 @@
 import { invariant } from "#runtime";
 import { latin1Of, noBytes } from "../codec/bytes.ts";
 import { decode, encodeTransient, FieldReader, ProtocolError } from "../codec/msgpack.ts";
-import { gates } from "../gates.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import { contentTypeBytesMax } from "../keys/value-row.ts";
 import { bytesOfLeaseId, type LeaseId, leaseIdBytes, leaseIdOfBytes } from "../leases/ids.ts";
@@ -211,19 +210,6 @@ export function hasBasicEncoding(op: PutOp | TouchOp): boolean {
   const isTtl = lifetime?.kind === "for" && lifetime.ms <= ttlMsMax;
   if (op.kind === "touch") return isTtl && op.ifEnding === undefined && op.ifMoved === undefined;
   return op.compare === undefined && (isTtl || lifetime === undefined || lifetime.kind === "endless");
-}
-
-/** The lowest cluster version at which a transaction may be proposed. Older builds cannot read it (R11). */
-export function txnMinClusterVersion(txn: Txn): number {
-  if (txn.commitSizes !== undefined) return gates.separateWrites;
-  const items = txnItems(txn);
-  if (items.some((item) => "condition" in item && item.condition?.latestChangeMicros !== undefined))
-    return gates.commitTimes;
-  if (items.some(({ kind }) => kind === "mark" || kind === "unmodified")) return gates.marks;
-  const usesLease = items.some(
-    (item) => item.kind === "members" || ("lease" in item && item.lease !== undefined),
-  );
-  return usesLease ? gates.leases : gates.txns;
 }
 
 /**

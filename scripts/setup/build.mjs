@@ -41,7 +41,7 @@ function bundleDashboard(root) {
   /** @type {Record<string, string>} */
   const sources = {};
   note(root, "package-lock.json", sources);
-  note(root, "proto/gates.ts", sources);
+  note(root, "proto/findings.ts", sources);
   for (const folder of ["web", "client"]) walk(root, folder, sources, /\.(tsx?|css|html|svg|json)$/);
   const stamp = join(root, dashboardFolder, ".sources.json");
   if (!planBuild(readStamp(stamp), sources).compile) return true;

@@ -1,4 +1,4 @@
-import { type ApiType, gates, hasFeature, type NodeId } from "#proto";
+import { type ApiType, hasFeature, missingFeatureText, type NodeId } from "#proto";
 import { type Model, nameOf } from "../../model/model.ts";
 import { isAutomatic } from "../../model/priority.ts";
 import type { Blocker, Plan } from "../../schedulers/plan-cache.ts";
@@ -24,8 +24,7 @@ export function rebalance(context: AdminContext, parameters: Parameters, respond
   parameters.end();
   const version = model.state.cluster?.version ?? 1;
   if (maySplit === true && !hasFeature(version, "plannedParts")) {
-    const detail = `split needs cluster version ${gates.plannedParts}, but the cluster is at version ${version}: upgrade every node first`;
-    throw new AdminError("conflict", detail);
+    throw new AdminError("conflict", missingFeatureText(version, "plannedParts", "split needs"));
   }
   const planned =
     requested === undefined
