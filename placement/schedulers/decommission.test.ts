@@ -44,6 +44,10 @@ describe("planDecommission", () => {
     expect(target()).not.toBe(steps[0]?.to);
   });
 
+  it("judges the resulting balance without the node", () => {
+    expect(planDecommission(roomy(4), 1).imbalance).toMatchObject({ of: "replicas", after: 0 });
+  });
+
   it("includes a shard that is electing a leader", () => {
     const { blockers, steps } = planDecommission(leaderless(roomy(4), 1), 1);
     expect(blockers).toEqual([]);

@@ -252,8 +252,7 @@ export function* decommissionInSteps(model: Model, node: NodeId): Steps<Plan> {
   const options = { background: false, leaving, select: () => selection };
   yield;
   const full = buildLayout(model, { ...options, select: () => selectOn(model, []) });
-  const nodes = new Map([...model.nodes].map(([id, n]) => [id, id === node ? { ...n, usable: false } : n]));
-  const layout = yield* layoutInSteps({ ...model, nodes }, options);
+  const layout = yield* layoutInSteps(whileDecommissioning(model, node), options);
   // Concurrent decommissions would otherwise choose the same targets.
   for (const job of concurrent) applyWaitingMoves(layout, job);
   const evacuation = yield* evacuateInSteps(layout, leaving, Number.POSITIVE_INFINITY);
@@ -277,6 +276,14 @@ export function* decommissionInSteps(model: Model, node: NodeId): Steps<Plan> {
           ? `${name} holds no shard replicas`
           : `move ${plural(steps.length, "replica")} off ${name}`,
   };
+}
+
+/** The model after the decommission has begun, in which the node is no target and counts for no balance. */
+function whileDecommissioning(model: Model, id: NodeId): Model {
+  const node = model.nodes.get(id);
+  if (node === undefined) return model;
+  const row = { ...node.row, membership: "decommissioning" } as const;
+  return { ...model, nodes: new Map(model.nodes).set(id, { ...node, row, usable: false, settled: false }) };
 }
 
 function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation): Blocker[] {
