@@ -66,10 +66,16 @@ export function awaitedBuildsText(nodes: readonly NodeBuild[]): string {
   return `waiting for ${namesOf(old)}; remove a node that never returns with kvorum nodes rm --force`;
 }
 
-/** @param silent - the nodes that are known not to respond */
+/**
+ * A node of cluster version 1 has another format of packets, so it is silent even while it runs. The text must
+ * therefore not suggest that a silent node is lost.
+ * @param silent - the nodes that are known not to respond
+ */
 export function awaitedQuorumText(silent: readonly { readonly name: string }[]): string {
-  const from = silent.length === 0 ? "" : `, and for ${namesOf(silent)}`;
-  return `waiting for a quorum of placement${from}; if most nodes never return, run kvorum recover`;
+  const recovery = "use kvorum recover only if most data directories are lost";
+  if (silent.length === 0) return `waiting for a quorum of placement; ${recovery}`;
+  const cause = "each is down, or runs a build too old to respond";
+  return `waiting for a quorum of placement, and for ${namesOf(silent)}; ${cause}; ${recovery}`;
 }
 
 function namesOf(nodes: readonly { readonly name: string }[]): string {
