@@ -1,4 +1,4 @@
-import { encode, FieldReader, ProtocolError } from "#proto";
+import { encode, FieldReader, tryDecode } from "#proto";
 
 /** Identifies a request. Its response repeats it, so the requester keeps no table of requests. */
 export interface RequestId {
@@ -51,7 +51,10 @@ export function encodeClockMessage(message: ClockMessage): Uint8Array {
 
 /** @returns undefined if the notice is malformed or has another topic */
 export function decodeClockMessage(body: Uint8Array): ClockMessage | undefined {
-  try {
+  return tryDecode(readMessage, body);
+}
+
+function readMessage(body: Uint8Array): ClockMessage | undefined {
     const f = FieldReader.of(body, "clock message");
     if (f.text() !== topic) return undefined;
     const kind = f.choice(["request", "response"] as const);
@@ -62,8 +65,4 @@ export function decodeClockMessage(body: Uint8Array): ClockMessage | undefined {
     const confirmedMicros = f.optional((r) => r.integer());
     const site = { host: f.text(), hosts: f.integer() };
     return { kind, id, systemMicros, nodes, confirmedMicros, site };
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined;
-    throw error;
-  }
 }

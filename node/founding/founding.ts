@@ -1,14 +1,4 @@
-import {
-  type Candidate,
-  type Charter,
-  type ClusterId,
-  decodeJoinReply,
-  decodeJoinRequest,
-  encodeJoinReply,
-  encodeJoinRequest,
-  type FoundingPoll,
-  ProtocolError,
-} from "#proto";
+import { type Candidate, type Charter, type ClusterId, decodeJoinReply, decodeJoinRequest, encodeJoinReply, encodeJoinRequest, type FoundingPoll, tryDecode } from "#proto";
 import type { Cancel, Clock, Random } from "#runtime";
 import type { JoinExchange } from "#transport";
 import { chooseFounders, clusterIdOf, describeTerms, namesOf, type Response } from "./charter.ts";
@@ -80,7 +70,7 @@ export class Founding {
 
   start(): void {
     this.#parts.joins.serve((_from, body, reply) => {
-      const request = decoded(decodeJoinRequest, body);
+      const request = tryDecode(decodeJoinRequest, body);
       if (request?.kind !== "probe") return;
       if (request.poll === undefined) this.#onProbe();
       else this.#onPoll(request.poll, reply);
@@ -116,7 +106,7 @@ export class Founding {
   }
 
   #onResponse(round: Round, body: Uint8Array): void {
-    const reply = decoded(decodeJoinReply, body);
+    const reply = tryDecode(decodeJoinReply, body);
     if (reply === undefined) return;
     if (reply.kind !== "candidate") return this.#onCluster(reply.clusterId);
     const { nonce } = reply.candidate;
@@ -232,15 +222,5 @@ export class Founding {
       // The coordinator's response to an earlier poll would look as if it had abandoned this charter.
       this.#poll();
     });
-  }
-}
-
-/** @returns undefined for a malformed message */
-function decoded<T>(decode: (body: Uint8Array) => T, body: Uint8Array): T | undefined {
-  try {
-    return decode(body);
-  } catch (error) {
-    if (!(error instanceof ProtocolError)) throw error;
-    return undefined;
   }
 }

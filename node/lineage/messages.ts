@@ -1,4 +1,4 @@
-import { type BootId, type ClusterId, encode, FieldReader, ProtocolError } from "#proto";
+import { type BootId, type ClusterId, encode, FieldReader, tryDecode } from "#proto";
 import { type RunPoint, readRunPoint, runPointFields } from "./run-point.ts";
 
 /** What the lineage checks of nodes exchange, as notices. */
@@ -33,16 +33,12 @@ function fieldsOf(message: LineageMessage): readonly unknown[] {
 
 /** @returns undefined if the message is malformed or belongs to another cluster */
 export function decodeLineageMessage(cluster: ClusterId, body: Uint8Array): LineageMessage | undefined {
-  try {
-    const f = FieldReader.of(body, "lineage message");
-    return f.text() === cluster ? readMessage(f) : undefined;
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined;
-    throw error;
-  }
+  return tryDecode((bytes) => readMessage(cluster, bytes), body);
 }
 
-function readMessage(f: FieldReader): LineageMessage {
+function readMessage(cluster: ClusterId, body: Uint8Array): LineageMessage | undefined {
+  const f = FieldReader.of(body, "lineage message");
+  if (f.text() !== cluster) return undefined;
   const kind = f.choice(kinds);
   switch (kind) {
     case "announce":

@@ -1,4 +1,4 @@
-import { type Address, addressOf, ProtocolError, type RouteNode } from "#proto";
+import { type Address, addressOf, type RouteNode, tryDecode } from "#proto";
 import type { Clock } from "#runtime";
 import type { AssembledNode } from "../assembly/node.ts";
 
@@ -74,7 +74,7 @@ export class MonitorPeers {
     const missing: string[] = [];
     for (const { name, address } of others) {
       rpc.call(address, question.method, question.body, timeoutMs, (result) => {
-        const value = result.ok ? decodeOrSkip(question.decode, result.body) : undefined;
+        const value = result.ok ? tryDecode(question.decode, result.body) : undefined;
         if (value === undefined) missing.push(name);
         else found.push([name, value]);
         if (found.length + missing.length === others.length) done({ found, missing: missing.sort() });
@@ -86,13 +86,4 @@ export class MonitorPeers {
 /** The name under which other processes list a stateless router. */
 export function routerName(address: Address): string {
   return `router ${address.slice(1)}`;
-}
-
-function decodeOrSkip<T>(decode: (bytes: Uint8Array) => T, bytes: Uint8Array): T | undefined {
-  try {
-    return decode(bytes);
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined;
-    throw error;
-  }
 }

@@ -4,7 +4,7 @@
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { ProtocolError } from "#proto";
+import { tryDecode } from "#proto";
 import type { Logger } from "#runtime";
 import { type Engine, replaceFile } from "#storage";
 import { decodeIdentity, encodeIdentity, type Member, readIdentity } from "../identity/identity.ts";
@@ -27,11 +27,6 @@ export async function copyIdentity(dir: string, engine: Engine, logger: Logger):
 /** @returns undefined if the copy is missing or unreadable */
 export async function readCopiedIdentity(dir: string): Promise<Member | undefined> {
   const bytes = await readFile(join(dir, fileName)).catch(() => undefined);
-  try {
-    const identity = bytes && decodeIdentity(bytes);
-    return identity?.kind === "member" ? identity : undefined;
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined;
-    throw error;
-  }
+  const identity = bytes && tryDecode(decodeIdentity, bytes);
+  return identity?.kind === "member" ? identity : undefined;
 }

@@ -1,21 +1,5 @@
 import { backoffMs } from "#client/shared";
-import {
-  type Address,
-  buildTooOldError,
-  type ClusterId,
-  type DamageNotice,
-  decodeJoinReply,
-  decodeJoinRequest,
-  encodeJoinReply,
-  encodeJoinRequest,
-  type JoinReply,
-  type JoinRequest,
-  type NodeId,
-  ProtocolError,
-  previousClusterVersion,
-  supportedClusterVersion,
-  type VersionedSettings,
-} from "#proto";
+import { type Address, buildTooOldError, type ClusterId, type DamageNotice, decodeJoinReply, decodeJoinRequest, encodeJoinReply, encodeJoinRequest, type JoinReply, type JoinRequest, type NodeId, ProtocolError, previousClusterVersion, supportedClusterVersion, type VersionedSettings, tryDecode } from "#proto";
 import type { Cancel, Clock, Logger } from "#runtime";
 import type { JoinExchange, JoinResponse } from "#transport";
 
@@ -303,11 +287,6 @@ function requestRepeatedly(
 }
 
 function readReply(body: Uint8Array): MemberReply | undefined {
-  try {
-    const reply = decodeJoinReply(body);
-    return reply.kind === "candidate" ? undefined : reply;
-  } catch (error) {
-    if (!(error instanceof ProtocolError)) throw error;
-    return undefined;
-  }
+  const reply = tryDecode(decodeJoinReply, body);
+  return reply?.kind === "candidate" ? undefined : reply;
 }

@@ -1,12 +1,4 @@
-import {
-  addressOf,
-  encode,
-  FieldReader,
-  type GroupId,
-  type NodeId,
-  ProtocolError,
-  placementMethods,
-} from "#proto";
+import { addressOf, encode, FieldReader, type GroupId, type NodeId, placementMethods, tryDecode } from "#proto";
 import type { GroupHost } from "#raft/host";
 import type { PlacementDependencies } from "../dependencies.ts";
 import type { Model } from "../model/model.ts";
@@ -52,7 +44,7 @@ export function compactEverywhere(
   for (const [node, groups] of wanted) {
     rpc.call(addressOf(node), placementMethods.compact, encode([groups]), timeoutMs, (result) => {
       left -= 1;
-      if (result.ok) count += readCount(result.body);
+      if (result.ok) count += tryDecode(readCount, result.body) ?? 0;
       if (left === 0) done(count);
     });
   }
@@ -71,14 +63,9 @@ function holders(model: Model, shards: readonly GroupId[]): Map<NodeId, GroupId[
   return held;
 }
 
-/** A malformed response counts as zero. */
+/** @throws ProtocolError */
 function readCount(body: Uint8Array): number {
-  try {
-    return FieldReader.of(body, "compaction response").integer();
-  } catch (error) {
-    if (!(error instanceof ProtocolError)) throw error;
-    return 0;
-  }
+  return FieldReader.of(body, "compaction response").integer();
 }
 
 /** @throws ProtocolError */

@@ -1,13 +1,4 @@
-import {
-  addressOf,
-  type NodeId,
-  nodeStorageMethod,
-  ProtocolError,
-  type StorageRequest,
-  type StorageStatus,
-  storageRequestCodec,
-  storageStatusCodec,
-} from "#proto";
+import { addressOf, type NodeId, nodeStorageMethod, type StorageRequest, type StorageStatus, storageRequestCodec, storageStatusCodec, tryDecode } from "#proto";
 import type { PlacementDependencies } from "../dependencies.ts";
 
 /** Shorter than a router's admin attempt, which must get a response even if the node fails. */
@@ -21,15 +12,6 @@ export function callStorage(
   done: (status: StorageStatus | undefined) => void,
 ): void {
   rpc.call(addressOf(node), nodeStorageMethod, storageRequestCodec.encode(request), timeoutMs, (result) =>
-    done(result.ok ? readStatus(result.body) : undefined),
+    done(result.ok ? tryDecode(storageStatusCodec.decode, result.body) : undefined),
   );
-}
-
-function readStatus(body: Uint8Array): StorageStatus | undefined {
-  try {
-    return storageStatusCodec.decode(body);
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined;
-    throw error;
-  }
 }

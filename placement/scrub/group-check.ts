@@ -1,14 +1,4 @@
-import {
-  addressOf,
-  type NodeId,
-  ProtocolError,
-  type ReplicaDescriptor,
-  type ScrubReply,
-  type ScrubRequest,
-  scrubMethod,
-  scrubReplyCodec,
-  scrubRequestCodec,
-} from "#proto";
+import { addressOf, type NodeId, type ReplicaDescriptor, type ScrubReply, type ScrubRequest, scrubMethod, scrubReplyCodec, scrubRequestCodec, tryDecode } from "#proto";
 import { invariant } from "#runtime";
 import type { PlacementDependencies } from "../dependencies.ts";
 import type { Comparison } from "../state/records.ts";
@@ -17,6 +7,7 @@ const timeoutMs = 2_000;
 /** A poll is repeated, because one lost message must not waste minutes of reading. */
 const pollRetriesMax = 1;
 const silent: ScrubReply = { kind: "failed", reason: "does not respond" };
+const malformed: ScrubReply = { kind: "failed", reason: "sent a malformed response" };
 
 export interface CheckResult {
   /** The replicas that were hashed at one index; undefined if there are none. */
@@ -121,20 +112,11 @@ export class GroupCheck {
     const cacheAgeMsMax = Math.ceil(clock.nowMs() - freshSinceMs);
     const body = scrubRequestCodec.encode({ ...request, step, replicaId: replica.replicaId, cacheAgeMsMax });
     rpc.call(addressOf(replica.nodeId), scrubMethod, body, timeoutMs, (result) => {
-      if (!this.#hasEnded) done(result.ok ? readReply(result.body) : silent);
+      if (!this.#hasEnded) done(result.ok ? (tryDecode(scrubReplyCodec.decode, result.body) ?? malformed) : silent);
     });
   }
 }
 
 function isFinal({ kind }: ScrubReply): boolean {
   return kind === "done" || kind === "failed";
-}
-
-function readReply(body: Uint8Array): ScrubReply {
-  try {
-    return scrubReplyCodec.decode(body);
-  } catch (error) {
-    if (error instanceof ProtocolError) return { kind: "failed", reason: "sent a malformed response" };
-    throw error;
-  }
 }

@@ -1,13 +1,4 @@
-import {
-  decodeConfContext,
-  encode,
-  FieldReader,
-  type GroupId,
-  type NodeId,
-  ProtocolError,
-  type ReplicaId,
-  replicasOfConf,
-} from "#proto";
+import { decodeConfContext, encode, FieldReader, type GroupId, type NodeId, ProtocolError, type ReplicaId, replicasOfConf, tryDecode } from "#proto";
 import type { ConfChange, ConfState, Entry } from "#raft/core";
 import type { GroupView, ScrubMark, StateMachine } from "#raft/host";
 import type { Clock } from "#runtime";
@@ -70,13 +61,7 @@ export class PlacementMachine implements StateMachine {
   }
 
   canDecode(data: Uint8Array): boolean {
-    try {
-      decodeEntry(data);
-      return true;
-    } catch (error) {
-      if (error instanceof ProtocolError) return false;
-      throw error;
-    }
+    return tryDecode(decodeEntry, data) !== undefined;
   }
 
   apply(entry: Entry, tx: OverlayBatch): readonly CommandResult[] {

@@ -1,17 +1,4 @@
-import {
-  type Codec,
-  codecOf,
-  encode,
-  FieldReader,
-  type GroupId,
-  type KeyspaceDescriptor,
-  type MergedInto,
-  metaTags,
-  ProtocolError,
-  type ShardDescriptor,
-  shortArchiveId,
-  writeSorted,
-} from "#proto";
+import { type Codec, codecOf, encode, FieldReader, type GroupId, type KeyspaceDescriptor, type MergedInto, metaTags, ProtocolError, type ShardDescriptor, shortArchiveId, writeSorted, tryDecode } from "#proto";
 import type { ScrubbedRange } from "#raft/host";
 import { invariant } from "#runtime";
 import { type Engine, type Family, type Range, scannedRows } from "#storage";
@@ -106,12 +93,8 @@ export const scrubbedRanges: readonly ScrubbedRange[] = [
 
 function compared<T>(kind: string, table: Table<T>, fieldsOf: (row: T) => unknown[]): ScrubbedRange {
   const project = (value: Uint8Array): Uint8Array => {
-    try {
-      return encode(fieldsOf(table.decode(value)));
-    } catch (error) {
-      if (error instanceof ProtocolError) return value;
-      throw error;
-    }
+    const row = tryDecode(table.decode, value);
+    return row === undefined ? value : encode(fieldsOf(row));
   };
   return {
     kind,

@@ -44,6 +44,16 @@ export function decodeRaw(bytes: Uint8Array): unknown {
   return decodeWith(rawDecoder, bytes);
 }
 
+/** Calls a decoder, and returns undefined instead of its `ProtocolError`. */
+export function tryDecode<T>(read: (bytes: Uint8Array) => T, bytes: Uint8Array): T | undefined {
+  try {
+    return read(bytes);
+  } catch (error) {
+    if (error instanceof ProtocolError) return undefined;
+    throw error;
+  }
+}
+
 function decodeWith(by: Decoder, bytes: Uint8Array): unknown {
   if (!isSafeToDecode(bytes))
     throw new ProtocolError("invalid MessagePack: truncated, or it declares too many values");
