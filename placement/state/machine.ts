@@ -4,7 +4,6 @@ import type { GroupView, ScrubMark, StateMachine } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Engine, OverlayBatch, Range } from "#storage";
 import { applyCommand, idempotencyRetentionMicros } from "./apply/apply.ts";
-import { isScrubCommand } from "./apply/scrubs.ts";
 import { isBehindBarrier } from "./barrier.ts";
 import { type Command, type CommandResult, decodeCommand } from "./commands.ts";
 import type { NewEvent } from "./events.ts";
@@ -129,7 +128,7 @@ export class PlacementMachine implements StateMachine {
 
 /** Audit records, scrubs and the reports of archivers arrive steadily, and need no scheduling pass. */
 function isOnlyRecord(command: Command): boolean {
-  if (isScrubCommand(command)) return true;
+  if (command.name.startsWith("scrub.")) return true;
   return command.name === "archive.report" || (command.name === "audit" && command.command === undefined);
 }
 

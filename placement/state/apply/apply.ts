@@ -2,7 +2,7 @@ import { changeSettings, knownSettings } from "#proto";
 import type { Command, CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
 import type { Tables } from "../tables.ts";
-import { applyArchiveCommand } from "./archives.ts";
+import { recordReport, changeArchive } from "./archives.ts";
 import { recordAudit } from "./audit.ts";
 import { checked } from "./invariants.ts";
 import { beginJob, endJob, extendJob, settleTask } from "./jobs.ts";
@@ -20,7 +20,7 @@ import {
 } from "./nodes.ts";
 import { advanceOperation, beginOperation, decideSplit, endOperation, finish } from "./operations.ts";
 import { type Applied, done, rejected } from "./result.ts";
-import { applyScrubCommand, isScrubCommand, trackScrubs } from "./scrubs.ts";
+import { trackScrubs, recordCheck, recordFailure, startRun, endRun } from "./scrubs.ts";
 import {
   createKeyspace,
   deleteKeyspace,
@@ -31,9 +31,9 @@ import {
   splitShard,
 } from "./shards.ts";
 import { setKeyspaceFull, setKeyspaceLimit } from "./size-limits.ts";
-import { applyStandbyCommand } from "./standby.ts";
+import { setStandby, closeCluster, openCluster } from "./standby.ts";
 import { setKeyspaceTier, setShardsQuiet, setShardsTier } from "./tiers.ts";
-import { applyTokenCommand } from "./tokens.ts";
+import { putToken, importTokens, revokeToken, recordUses } from "./tokens.ts";
 
 /** How long, and how many, idempotency records are kept. */
 export const idempotencyRetentionMicros: number = 24 * 3_600_000_000;
@@ -44,7 +44,7 @@ export const idempotencyRowsMax = 1_000;
  * the state does not allow is rejected and changes nothing.
  */
 export function applyCommand(tables: Tables, command: Command, stampMicros: number): Applied {
-  const applied = checked(tables, () => applyOne(tables, command, stampMicros));
+  const applied = checked(tables, () => applyOne(tables, command.name, command, stampMicros));
   const addsScrubs = command.name === "keyspace.create" || command.name === "cluster.raise";
   if (addsScrubs && applied.result.ok) trackScrubs(tables, stampMicros);
   const endsJobs = command.name === "job.end" || command.name.startsWith("node.");
@@ -62,123 +62,73 @@ function cancelOperationsOfEndedJobs(tables: Tables, stampMicros: number): NewEv
   });
 }
 
-function applyOne(tables: Tables, command: Command, stampMicros: number): Applied {
-  if (isScrubCommand(command)) return applyScrubCommand(tables, command, stampMicros);
-  if (isOfNode(command)) return applyToNode(tables, command, stampMicros);
-  if (isOfKeyspace(command)) return applyToKeyspace(tables, command, stampMicros);
-  if (isArchiveCommand(command)) return applyArchiveCommand(tables, command, stampMicros);
-  switch (command.name) {
-    case "shards.tier":
-      return setShardsTier(tables, command, stampMicros);
-    case "shards.quiet":
-      return setShardsQuiet(tables, command);
-    case "shards.report":
-      return reportShards(tables, command);
-    case "shards.born":
-      return markShardsCreated(tables, command);
-    case "shards.retire":
-      return retireShards(tables, command, stampMicros);
-    case "shards.split":
-      return splitShard(tables, command, stampMicros);
-    case "shards.merge":
-      return mergeShards(tables, command, stampMicros);
-    case "cluster.raise":
-      return raiseVersion(tables, command, stampMicros);
-    case "cluster.standby":
-    case "cluster.close":
-    case "cluster.open":
-      return applyStandbyCommand(tables, command, stampMicros);
-    case "token.put":
-    case "token.revoke":
-    case "tokens.import":
-    case "tokens.used":
-      return applyTokenCommand(tables, command, stampMicros);
-    case "cluster.recovered":
-      return recordRecovery(tables, command, stampMicros);
-    case "logs.compacted":
-      return recordCompaction(command, stampMicros);
-    case "config.set":
-      return setConfig(tables, command, stampMicros);
-    case "operation.begin":
-      return beginOperation(tables, command, stampMicros);
-    case "operation.split":
-      return decideSplit(tables, command, stampMicros);
-    case "operation.merge":
-      return decideMerge(tables, command, stampMicros);
-    case "operation.advance":
-      return advanceOperation(tables, command, stampMicros);
-    case "operation.end":
-      return endOperation(tables, command, stampMicros);
-    case "job.begin":
-      return beginJob(tables, command.job, stampMicros);
-    case "job.extend":
-      return extendJob(tables, command);
-    case "job.task":
-      return settleTask(tables, command, stampMicros);
-    case "job.end":
-      return endJob(tables, command, stampMicros);
-    case "audit":
-      return audited(tables, command, stampMicros);
-    case "once":
-      return once(tables, command, stampMicros);
-  }
+type Commands = { readonly [Name in Command["name"]]: CommandOf<Name> };
+type Apply<Name extends keyof Commands> = (
+  tables: Tables,
+  command: Commands[Name],
+  stampMicros: number,
+) => Applied;
+
+const appliers: { readonly [Name in keyof Commands]: Apply<Name> } = {
+  "node.join": join,
+  "node.refresh": refresh,
+  "node.liveness": liveness,
+  "node.failed": countFailure,
+  "node.update": update,
+  "node.membership": changeMembership,
+  "node.delete": deleteNode,
+  "keyspace.create": createKeyspace,
+  "keyspace.delete": deleteKeyspace,
+  "keyspace.tier": setKeyspaceTier,
+  "keyspace.history": setKeyspaceHistory,
+  "keyspace.limit": setKeyspaceLimit,
+  "keyspace.size": setLiveSize,
+  "keyspace.full": setKeyspaceFull,
+  "shards.tier": setShardsTier,
+  "shards.quiet": setShardsQuiet,
+  "shards.report": reportShards,
+  "shards.born": markShardsCreated,
+  "shards.retire": retireShards,
+  "shards.split": splitShard,
+  "shards.merge": mergeShards,
+  "cluster.raise": raiseVersion,
+  "cluster.standby": setStandby,
+  "cluster.close": closeCluster,
+  "cluster.open": openCluster,
+  "cluster.recovered": recordRecovery,
+  "token.put": putToken,
+  "token.revoke": revokeToken,
+  "tokens.import": importTokens,
+  "tokens.used": recordUses,
+  "archive.report": recordReport,
+  "archive.base": changeArchive,
+  "archive.forget": changeArchive,
+  "scrub.mark": () => done(),
+  "scrub.record": recordCheck,
+  "scrub.fail": recordFailure,
+  "scrub.start": startRun,
+  "scrub.end": endRun,
+  "logs.compacted": recordCompaction,
+  "config.set": setConfig,
+  "operation.begin": beginOperation,
+  "operation.split": decideSplit,
+  "operation.merge": decideMerge,
+  "operation.advance": advanceOperation,
+  "operation.end": endOperation,
+  "job.begin": (tables, { job }, stampMicros) => beginJob(tables, job, stampMicros),
+  "job.extend": extendJob,
+  "job.task": settleTask,
+  "job.end": endJob,
+  audit: audited,
+  once,
+};
+
+/** @param name - that of the command. As a parameter, it lets the compiler match the two. */
+function applyOne<Name extends keyof Commands>(tables: Tables, name: Name, command: Commands[Name], stampMicros: number): Applied {
+  return appliers[name](tables, command, stampMicros);
 }
 
-function isArchiveCommand(command: Command): command is Parameters<typeof applyArchiveCommand>[1] {
-  return command.name.startsWith("archive.");
-}
-
-type NodeCommand = Extract<Command, { readonly name: `node.${string}` }>;
-
-function isOfNode(command: Command): command is NodeCommand {
-  return command.name.startsWith("node.");
-}
-
-function applyToNode(tables: Tables, command: NodeCommand, stampMicros: number): Applied {
-  switch (command.name) {
-    case "node.join":
-      return join(tables, command, stampMicros);
-    case "node.refresh":
-      return refresh(tables, command);
-    case "node.liveness":
-      return liveness(tables, command, stampMicros);
-    case "node.failed":
-      return countFailure(tables, command, stampMicros);
-    case "node.update":
-      return update(tables, command, stampMicros);
-    case "node.membership":
-      return changeMembership(tables, command, stampMicros);
-    case "node.delete":
-      return deleteNode(tables, command, stampMicros);
-  }
-}
-
-type KeyspaceCommand = Extract<Command, { readonly name: `keyspace.${string}` }>;
-
-function isOfKeyspace(command: Command): command is KeyspaceCommand {
-  return command.name.startsWith("keyspace.");
-}
-
-function applyToKeyspace(tables: Tables, command: KeyspaceCommand, stampMicros: number): Applied {
-  switch (command.name) {
-    case "keyspace.create":
-      return createKeyspace(tables, command, stampMicros);
-    case "keyspace.delete":
-      return deleteKeyspace(tables, command, stampMicros);
-    case "keyspace.tier":
-      return setKeyspaceTier(tables, command, stampMicros);
-    case "keyspace.history":
-      return setKeyspaceHistory(tables, command, stampMicros);
-    case "keyspace.limit":
-      return setKeyspaceLimit(tables, command, stampMicros);
-    case "keyspace.size":
-      return setLiveSize(tables, command);
-    case "keyspace.full":
-      return setKeyspaceFull(tables, command, stampMicros);
-  }
-}
-
-function recordCompaction({ count, reason, shard }: CommandOf<"logs.compacted">, atMicros: number): Applied {
+function recordCompaction(_tables: Tables, { count, reason, shard }: CommandOf<"logs.compacted">, atMicros: number): Applied {
   return done(count, { atMicros, kind: "logs_compacted", reason, ...(shard === undefined ? {} : { shard }) });
 }
 

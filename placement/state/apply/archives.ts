@@ -9,12 +9,11 @@ import type { ArchiveRow } from "../records.ts";
 import type { Tables } from "../tables.ts";
 import { type Applied, done, rejected } from "./result.ts";
 
-export function applyArchiveCommand(
+export function changeArchive(
   tables: Tables,
-  command: CommandOf<"archive.report" | "archive.base" | "archive.forget">,
+  command: CommandOf<"archive.base" | "archive.forget">,
   atMicros: number,
 ): Applied {
-  if (command.name === "archive.report") return recordReport(tables, command, atMicros);
   const row = tables.state.archives.get(command.archive);
   if (row === undefined) return rejected(`archive ${command.archive} not found`);
   if (command.name === "archive.base") {
@@ -26,7 +25,7 @@ export function applyArchiveCommand(
 }
 
 /** @returns as its value the request for a base that is still open, or 0 */
-function recordReport(tables: Tables, command: CommandOf<"archive.report">, atMicros: number): Applied {
+export function recordReport(tables: Tables, command: CommandOf<"archive.report">, atMicros: number): Applied {
   const { report, baseServedMicros } = command;
   const { archives } = tables.state;
   const before = archives.get(shortArchiveId(report.archive));

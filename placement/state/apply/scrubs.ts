@@ -5,7 +5,7 @@
 import { hasMeaning } from "#legacy";
 import { type GroupId, placementGroup } from "#proto";
 import { invariant } from "#runtime";
-import type { Command, CommandOf } from "../commands.ts";
+import type { CommandOf } from "../commands.ts";
 import type { Comparison } from "../records.ts";
 import {
   checkCoverage,
@@ -21,29 +21,9 @@ import {
 import type { Tables } from "../tables.ts";
 import { type Applied, done, rejected } from "./result.ts";
 
-type ScrubCommand = Extract<Command, { readonly name: `scrub.${string}` }>;
-
-export function isScrubCommand(command: Command): command is ScrubCommand {
-  return command.name.startsWith("scrub.");
-}
-
-export function applyScrubCommand(tables: Tables, command: ScrubCommand, stampMicros: number): Applied {
-  switch (command.name) {
-    case "scrub.mark":
-      return done();
-    case "scrub.record":
-      return recordCheck(tables, command, stampMicros);
-    case "scrub.fail":
-      return recordFailure(tables, command);
-    case "scrub.start":
-      return startRun(tables, command, stampMicros);
-    case "scrub.end":
-      return endRun(tables, command);
-  }
-}
 
 /** @returns a value of `checkCoverage` */
-function recordCheck(tables: Tables, c: CommandOf<"scrub.record">, atMicros: number): Applied {
+export function recordCheck(tables: Tables, c: CommandOf<"scrub.record">, atMicros: number): Applied {
   const { state } = tables;
   const { comparison, run } = c;
   const { group } = comparison;
@@ -67,7 +47,7 @@ function recordCheck(tables: Tables, c: CommandOf<"scrub.record">, atMicros: num
   return done(coverage, { atMicros, kind: "scrub_mismatch", reason, ...about });
 }
 
-function recordFailure(tables: Tables, { group, unreadable }: CommandOf<"scrub.fail">): Applied {
+export function recordFailure(tables: Tables, { group, unreadable }: CommandOf<"scrub.fail">): Applied {
   const descriptor = descriptorOf(tables.state, group);
   if (descriptor === undefined) return done();
   const row = scrubRowOf(tables.state, group);
@@ -85,7 +65,7 @@ function recordMismatch(tables: Tables, mismatch: Comparison): void {
 }
 
 /** A request that names an existing run joins it. */
-function startRun(tables: Tables, { id, shard }: CommandOf<"scrub.start">, startedMicros: number): Applied {
+export function startRun(tables: Tables, { id, shard }: CommandOf<"scrub.start">, startedMicros: number): Applied {
   const last = tables.state.scrubRun;
   if (last !== undefined && id <= last.id)
     return last.shard === shard ? done() : rejected("another scrub is running: wait for it, or cancel it");
@@ -94,7 +74,7 @@ function startRun(tables: Tables, { id, shard }: CommandOf<"scrub.start">, start
   return done();
 }
 
-function endRun(tables: Tables, { id, state, skips }: CommandOf<"scrub.end">): Applied {
+export function endRun(tables: Tables, { id, state, skips }: CommandOf<"scrub.end">): Applied {
   const run = tables.state.scrubRun;
   if (run?.id !== id || run.state !== "running") return rejected("no scrub is running");
   tables.putScrubRun({ ...run, ...progressOf(tables.state, run), state, skips });

@@ -3,18 +3,8 @@ import type { CommandOf } from "../commands.ts";
 import type { Tables } from "../tables.ts";
 import { type Applied, done, rejected } from "./result.ts";
 
-export function applyStandbyCommand(
-  tables: Tables,
-  command: CommandOf<"cluster.standby" | "cluster.close" | "cluster.open">,
-  atMicros: number,
-): Applied {
-  if (command.name === "cluster.standby") return setStandby(tables, command, atMicros);
-  if (command.name === "cluster.close") return closeCluster(tables, command, atMicros);
-  return openCluster(tables, command, atMicros);
-}
-
 /** Makes the cluster a standby under a new serial, or ends that state (R82). */
-function setStandby(tables: Tables, { on }: CommandOf<"cluster.standby">, atMicros: number): Applied {
+export function setStandby(tables: Tables, { on }: CommandOf<"cluster.standby">, atMicros: number): Applied {
   const { standby } = tables.state;
   if (standby.on === on) return rejected(`the cluster is ${on ? "already" : "not"} a standby`);
   if (standby.isClosed === true) return rejected(closedText);
@@ -28,7 +18,7 @@ function setStandby(tables: Tables, { on }: CommandOf<"cluster.standby">, atMicr
  * Closes the cluster for a rebuild (R95). A rebuild that has finished is never resumed or replaced, so a
  * delayed request cannot discard what clients have written since.
  */
-function closeCluster(tables: Tables, command: CommandOf<"cluster.close">, atMicros: number): Applied {
+export function closeCluster(tables: Tables, command: CommandOf<"cluster.close">, atMicros: number): Applied {
   const { source, replaces } = command;
   const { on, serial, isClosed, rebuildSource } = tables.state.standby;
   if (on) return rejected("this cluster is a standby: promote it, or rebuild another one");
@@ -45,7 +35,7 @@ function closeCluster(tables: Tables, command: CommandOf<"cluster.close">, atMic
  * Opens the cluster. The end of a rebuild counts as a recovery of every keyspace: clients hold revisions of
  * writes that were lost, and no past time before it has a state of the source (R43).
  */
-function openCluster(tables: Tables, command: CommandOf<"cluster.open">, atMicros: number): Applied {
+export function openCluster(tables: Tables, command: CommandOf<"cluster.open">, atMicros: number): Applied {
   const { source, floorMicros = 0, force } = command;
   const { on, serial, isClosed, rebuildSource } = tables.state.standby;
   if (source !== undefined && source !== rebuildSource)

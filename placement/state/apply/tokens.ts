@@ -14,19 +14,7 @@ export function isExpired({ expiresMicros }: StoredToken, nowMicros: number): bo
   return expiresMicros !== undefined && expiresMicros <= nowMicros;
 }
 
-export function applyTokenCommand(
-  tables: Tables,
-  command: CommandOf<"token.put" | "token.revoke" | "tokens.import" | "tokens.used">,
-  atMicros: number,
-): Applied {
-  if (command.name === "token.put") return putToken(tables, command, atMicros);
-  if (command.name === "tokens.import") return importTokens(tables, command, atMicros);
-  return command.name === "token.revoke"
-    ? revokeToken(tables, command, atMicros)
-    : recordUses(tables, command);
-}
-
-function putToken(tables: Tables, command: CommandOf<"token.put">, atMicros: number): Applied {
+export function putToken(tables: Tables, command: CommandOf<"token.put">, atMicros: number): Applied {
   const { token, change, version } = command;
   const { tokens, tokensVersion } = tables.state;
   // The row was computed from the table at the previous version, so it cannot undo a revocation.
@@ -44,7 +32,7 @@ function putToken(tables: Tables, command: CommandOf<"token.put">, atMicros: num
 }
 
 /** A cluster that serves writes accepts no import, which could reverse a revocation (R95). */
-function importTokens(tables: Tables, command: CommandOf<"tokens.import">, atMicros: number): Applied {
+export function importTokens(tables: Tables, command: CommandOf<"tokens.import">, atMicros: number): Applied {
   const { tokens, tokensVersion, standby } = tables.state;
   if (!standby.on && standby.isClosed !== true)
     return rejected("only a closed cluster or a standby imports tokens");
@@ -70,7 +58,7 @@ function longestExpired(rows: readonly TokenRow[], atMicros: number): TokenRow |
     .sort(({ token: a }, { token: b }) => (a.expiresMicros ?? 0) - (b.expiresMicros ?? 0) || a.id - b.id)[0];
 }
 
-function revokeToken(tables: Tables, { token }: CommandOf<"token.revoke">, atMicros: number): Applied {
+export function revokeToken(tables: Tables, { token }: CommandOf<"token.revoke">, atMicros: number): Applied {
   const row = tables.state.tokens.get(token);
   if (row === undefined) return rejected(`token ${token} not found`);
   const version = tables.state.tokensVersion + 1;
@@ -79,7 +67,7 @@ function revokeToken(tables: Tables, { token }: CommandOf<"token.revoke">, atMic
   return done(version, { atMicros, kind: "token_revoked", reason: `token ${token} was revoked` });
 }
 
-function recordUses(tables: Tables, { uses }: CommandOf<"tokens.used">): Applied {
+export function recordUses(tables: Tables, { uses }: CommandOf<"tokens.used">): Applied {
   const times = new Map(uses.map(({ id, atMicros }) => [id, atMicros]));
   for (const row of [...tables.state.tokens.values()]) {
     const usedMicros = times.get(row.token.id) ?? 0;
