@@ -47,7 +47,7 @@ import type { Model } from "./model/model.ts";
 import { countHosts } from "./planner/failure-domains.ts";
 import { LocalCheck } from "./scrub/local-check.ts";
 import { Scrubber } from "./scrub/scrubber.ts";
-import { EventRing, type PlacementEvent } from "./state/events.ts";
+import { EventRing } from "./state/events.ts";
 import { PlacementMachine } from "./state/machine.ts";
 
 /**
@@ -268,11 +268,6 @@ export class Placement {
     return this.leads ? this.#leader?.recentModel() : undefined;
   }
 
-  /** Subscribes to the events of this process. A log entry's event occurs on every member of group 0. */
-  onEvent(listener: (event: PlacementEvent) => void): () => void {
-    return this.#ring.listen(listener);
-  }
-
   #members(): readonly NodeId[] {
     const own = this.#machine?.state.own.replicas.map((r) => r.nodeId) ?? [];
     return own.length > 0 ? own : this.#agent.members;
@@ -303,31 +298,20 @@ export class Placement {
     if (node === undefined) return;
     const receivedMs = this.#parts.clock.nowMs();
     this.#reports.add(from.address, body.length, () => {
-      if (this.#leader === undefined) {
-        const leader = this.#remoteLeader();
-        return reply(encodeReportReply({ kind: "not_leader", ...(leader === undefined ? {} : { leader }) }));
-      }
-      reply(encodeReportReply(this.#leader.onReport(from, node, decodeNodeReport(body), receivedMs)));
+      const response = this.#leader?.onReport(from, node, decodeNodeReport(body), receivedMs);
+      reply(encodeReportReply(response ?? this.#redirect()));
     });
   }
 
   #onRegister(from: Sender, body: Uint8Array, reply: (body: Uint8Array) => void): void {
     const request = decodeRegisterRequest(body);
-    if (this.#leader !== undefined) {
-      reply(encodeRegisterReply(this.#leader.onRegister(from, request)));
-      return;
-    }
-    const leader = this.#remoteLeader();
-    reply(encodeRegisterReply({ kind: "not_leader", ...(leader === undefined ? {} : { leader }) }));
+    reply(encodeRegisterReply(this.#leader?.onRegister(from, request) ?? this.#redirect()));
   }
 
   #onAdmin(body: Uint8Array, reply: (body: Uint8Array) => void): void {
     const request = decodeAdminRequest(body);
     const respond = (response: AdminResponse): void => reply(encodeAdminResponse(response));
-    const redirect = (): void => {
-      const leader = this.#remoteLeader();
-      respond({ kind: "not_leader", ...(leader === undefined ? {} : { leader }) });
-    };
+    const redirect = (): void => respond(this.#redirect());
     const leader = this.#leader;
     if (leader === undefined) return redirect();
     const { audit: entries } = request;
@@ -363,6 +347,11 @@ export class Placement {
   /** The stateless routers. Only the leader knows them. */
   get routers(): readonly Address[] {
     return this.#leader?.routers ?? [];
+  }
+
+  #redirect(): { readonly kind: "not_leader"; readonly leader?: NodeId } {
+    const leader = this.#remoteLeader();
+    return { kind: "not_leader", ...(leader === undefined ? {} : { leader }) };
   }
 
   /** Returns the placement leader, unless it is this node. */

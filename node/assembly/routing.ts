@@ -20,7 +20,7 @@ export interface RoutingParts {
   /** The processes from which the routes may be fetched. */
   readonly seeds: () => readonly Address[];
   readonly clusterVersion: () => number;
-  /** See `AssembleOptions`. */
+  /** The cluster version of the build that a test simulates. */
   readonly supports?: number;
   /** The nodes that the process knows of without the routes. */
   readonly knownNodes?: () => readonly RouteNode[];

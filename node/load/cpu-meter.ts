@@ -62,12 +62,7 @@ export class CpuMeter {
     return this.#cpu;
   }
 
-  /** The busy cores of that average. */
-  get cores(): number {
-    return this.#cpu.cores;
-  }
-
-  /** The same, as a share of the node's capacity. */
+  /** Its busy cores, as a share of the node's capacity. */
   get busyShare(): number {
     return this.#cpu.cores / this.#cpu.capacityCores;
   }

@@ -77,6 +77,6 @@ export function damageBytes(bytes: Uint8Array, random: Random): Uint8Array {
   return damaged;
 }
 
-function pick<T>(from: readonly T[], random: Random): T {
+export function pick<T>(from: readonly T[], random: Random): T {
   return from[random.below(from.length)] as T;
 }

@@ -3,7 +3,7 @@ import type { OpOutcome } from "#router/routing";
 import { type Logger, type Random, seededRandom, silentLogger } from "#runtime";
 import type { AssembledNode } from "../mod.ts";
 import { TestCluster } from "../testing/cluster.ts";
-import { damage } from "./damage.ts";
+import { damage, pick } from "./damage.ts";
 import { type Captured, Wiretap } from "./wiretap.ts";
 
 const names = ["n1", "n2", "n3"];
@@ -120,8 +120,4 @@ function expectHealthy(cluster: TestCluster, kept: readonly string[]): void {
     }
   }
   cluster.until("all replicas have caught up", () => cluster.isCaughtUp);
-}
-
-function pick<T>(from: readonly T[], random: Random): T {
-  return from[random.below(from.length)] as T;
 }

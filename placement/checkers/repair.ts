@@ -22,7 +22,7 @@ export function* checkRepair(model: Model): Steps<Command[]> {
   for (const work of ["repairedReplica", "lastResortReplica"] as const) {
     const layout = yield* layoutInSteps(model, { ...options, work });
     yield;
-    const { moves, stuck } = yield* evacuateInSteps(layout, dead, Number.POSITIVE_INFINITY);
+    const { moves, stuck } = yield* evacuateInSteps(layout, dead);
     if (moves.length > 0 || stuck.length === 0)
       return beginRepairs(model, yield* overflow(model, layout, moves));
   }

@@ -8,7 +8,7 @@ export interface Copy {
   readonly startedMs: number;
   /** Whether an earlier placement leader saw its start. */
   readonly isInherited: boolean;
-  /** What the replica had stored at `sampledMs`. It stays 0 if the shard's leader does not report that. */
+  /** What the replica had stored at `sampledMs`. */
   readonly bytes: number;
   readonly sampledMs: number;
   /** The rate so far, with more weight on the later part. */
@@ -168,7 +168,7 @@ export class TimingTracker {
     const copy = copyOf({ copies: this.#copies }, row);
     const bytes = row.move?.bytes ?? 0;
     if (copy !== undefined && bytes >= timedBytesMin) {
-      // The part after the last sample. That is all of it if the shard's leader reports no bytes.
+      // The part after the last sample. That is all of it if the copy has ended before its first report.
       this.#rate.add(Math.max(0, bytes - copy.bytes), nowMs - copy.sampledMs, nowMs);
       return;
     }

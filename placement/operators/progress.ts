@@ -220,8 +220,8 @@ function splitObstacle(model: Model, group: GroupModel, step: Step): string | un
 }
 
 /**
- * Multiplies the nominal copy time, for the work that shows no progress: a copy from a build that does not
- * report its bytes, and an install. A stream slows down for user traffic and shares its rate with others.
+ * Multiplies the nominal copy time, for the work that shows no progress, such as an install. A stream slows
+ * down for user traffic and shares its rate with others.
  */
 const copyTimeFactor = 32;
 

@@ -1,6 +1,6 @@
 import type { GroupId, NodeId } from "#proto";
 import { lowSpaceThresholdBytes } from "#storage";
-import { cohortsOf, type Selection, selectAll } from "../model/cohorts.ts";
+import { cohortsOf, type Selection, selectAll, selectPlanned } from "../model/cohorts.ts";
 import { recentFailures, recentOperations, returnCooldownMs } from "../model/cooldowns.ts";
 import { type BackgroundMove, moveRetryMs, targetsFor } from "../model/eligibility.ts";
 import { relievedNodes } from "../model/load-moves.ts";
@@ -47,6 +47,11 @@ interface LayoutOptions {
 /** Builds the layout on which moves are planned. */
 export function buildLayout(model: Model, options: LayoutOptions): Layout {
   return complete(layoutInSteps(model, options));
+}
+
+/** Builds the layout for a request about one shard, which alone may move. */
+export function layoutOfShard(model: Model, shard: GroupId): Layout {
+  return buildLayout(model, { background: false, select: () => selectPlanned(model, [{ shard }]) });
 }
 
 export function* layoutInSteps(model: Model, options: LayoutOptions): Steps<Layout> {

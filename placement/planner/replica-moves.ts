@@ -258,19 +258,18 @@ export interface Evacuation {
 
 /** Plans moves of every replica off these nodes, and applies them to `layout`. */
 export function evacuate(layout: Layout, leaving: ReadonlySet<NodeId>): Evacuation {
-  return complete(evacuateInSteps(layout, leaving, Number.POSITIVE_INFINITY));
+  return complete(evacuateInSteps(layout, leaving));
 }
 
 export function* evacuateInSteps(
   layout: Layout,
   leaving: ReadonlySet<NodeId>,
-  limit: number,
 ): Steps<Evacuation> {
   const moves: ReplicaMove[] = [];
   const stuck: { shard: LayoutShard; from: NodeId }[] = [];
   for (const shard of layout.shards.values()) {
     for (const from of layout.on(shard.id)) {
-      if (!leaving.has(from) || moves.length >= limit) continue;
+      if (!leaving.has(from)) continue;
       const to = shard.movable ? layout.bestFor(shard, from) : undefined;
       if (to === undefined) stuck.push({ shard, from });
       else moves.push(layout.move({ shard: shard.id, from, to }));

@@ -1,3 +1,4 @@
+import { beginTransfer } from "../operators/create.ts";
 import { type NodeId, tiers } from "#proto";
 import { selectSample } from "../model/cohorts.ts";
 import { failureCooldownMs, hasJustLeft, recentOperations, returnCooldownMs } from "../model/cooldowns.ts";
@@ -87,17 +88,14 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
   const moves = balancing.length > 0 ? balancing : spreadSplitChildren(model, nodes, leaderships);
   if (moves.length === 0) return [];
   const room = roomOfStartedNodes(model, leaderships, nodes.length);
-  return moves.flatMap((move): Command[] => {
+  return moves.flatMap((move) => {
     const { group, to, gainer } = move;
-    const target = model.shards.get(group)?.descriptor.replicas.find((r) => r.nodeId === to);
+    const shard = model.shards.get(group);
     const left = room.get(to) ?? Number.POSITIVE_INFINITY;
     // The first transfers of a chain would only shift the surplus if its last one had to wait.
-    if (target === undefined || left <= 0 || (room.get(gainer) ?? 1) <= 0) return [];
+    if (shard === undefined || left <= 0 || (room.get(gainer) ?? 1) <= 0) return [];
     if (to === gainer) room.set(to, left - 1);
-    const reason = leaderBalanceReason(model, move);
-    const steps = [{ kind: "transfer", to: target.replicaId } as const];
-    const background = true;
-    return [{ name: "operation.begin", kind: "transfer_leader", group, reason, steps, background }];
+    return beginTransfer(shard, to, { reason: leaderBalanceReason(model, move), background: true }) ?? [];
   });
 }
 

@@ -12,8 +12,8 @@ import { MoveLimiter } from "../operators/move-limiter.ts";
 import type { JobRow } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
 import { leaderSpread } from "./balance-leaders.ts";
-import { estimatePlan, transferEtaMs } from "./estimates.ts";
-import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
+import { estimatePlan } from "./estimates.ts";
+import { type Blocker, type Plan, type PlannedStep, transferStep } from "./plan-cache.ts";
 
 /**
  * Gives each shard that `node` leads to the working voter with the fewest leaders, and a warm one if there is
@@ -35,15 +35,7 @@ export function planDrain(model: Model, node: NodeId, blockers: readonly Blocker
     if (to === undefined) continue;
     const reason = `drain ${name}: ${nameOf(model, to)} is an eligible voter with the fewest leaders (${counts.get(to) ?? 0})`;
     counts.set(to, (counts.get(to) ?? 0) + 1);
-    steps.push({
-      action: "transfer_leader",
-      shard: shard.id,
-      from: node,
-      to,
-      reason,
-      bytes: 0,
-      etaMs: transferEtaMs(model),
-    });
+    steps.push(transferStep(model, { shard: shard.id, from: node, to }, reason));
   }
   const others = new Map([...model.nodes].filter(([id]) => id !== node));
   return {

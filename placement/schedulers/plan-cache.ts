@@ -1,7 +1,7 @@
 import type { ApiType, GroupId, NodeId } from "#proto";
 import type { Model } from "../model/model.ts";
 import type { Task } from "../state/records.ts";
-import type { Estimate } from "./estimates.ts";
+import { type Estimate, estimateWork, transferEtaMs } from "./estimates.ts";
 import { changeSince, type Premises, premisesOf } from "./plan-premises.ts";
 
 export interface PlannedStep {
@@ -14,6 +14,17 @@ export interface PlannedStep {
   readonly etaMs: number;
   /** Present if one of the plan's splits creates the shard. */
   readonly part?: NonNullable<Task["part"]>;
+}
+
+type Endpoints = Pick<PlannedStep, "shard" | "from" | "to">;
+
+export function moveStep(model: Model, move: Endpoints & { readonly bytes: number }, reason: string): PlannedStep {
+  const { etaMs } = estimateWork(model, { action: "move", bytes: move.bytes });
+  return { ...move, action: "move", reason, etaMs };
+}
+
+export function transferStep(model: Model, transfer: Endpoints, reason: string): PlannedStep {
+  return { ...transfer, action: "transfer_leader", reason, bytes: 0, etaMs: transferEtaMs(model) };
 }
 
 export interface PlannedSplit {

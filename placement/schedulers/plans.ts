@@ -3,7 +3,7 @@ import { plural, rounded } from "#runtime";
 import { hostConflict, newTask } from "../checkers/jobs.ts";
 import { placementVotersFor } from "../checkers/membership.ts";
 import { tooFewNodes } from "../checkers/replica-count.ts";
-import { leaderCounts, selectOn, selectPlanned, shardsWhere } from "../model/cohorts.ts";
+import { leaderCounts, selectOn, shardsWhere } from "../model/cohorts.ts";
 import { Eligibility, obstacleText, targetsFor } from "../model/eligibility.ts";
 import {
   canHaveLeader,
@@ -16,9 +16,9 @@ import {
 } from "../model/model.ts";
 import { excessesOf } from "../model/overloads.ts";
 import { complete, type Steps, visitInSteps } from "../model/steps.ts";
-import { applyWaitingMoves, buildLayout, layoutInSteps } from "../planner/build-layout.ts";
+import { applyWaitingMoves, buildLayout, layoutInSteps, layoutOfShard } from "../planner/build-layout.ts";
 import { safeShare } from "../planner/cpu-loads.ts";
-import { type Layout, type LayoutShard, type ReplicaMove, spread } from "../planner/layout.ts";
+import { type Layout, type LayoutShard, spread } from "../planner/layout.ts";
 import type { Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
 import { regroupInSteps } from "../planner/regroup.ts";
@@ -32,8 +32,8 @@ import { planTierMoves } from "../planner/tier-moves.ts";
 import type { Task } from "../state/records.ts";
 import { leaderBalanceReason, leaderSpread } from "./balance-leaders.ts";
 import { holdingsOf, replicaBalanceReason, separationReason } from "./balance-replicas.ts";
-import { estimatePlan, estimateWork, transferEtaMs } from "./estimates.ts";
-import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
+import { estimatePlan } from "./estimates.ts";
+import { type Blocker, type Plan, type PlannedStep, moveStep, transferStep } from "./plan-cache.ts";
 import { imbalanceOf, measureOf, rebalanceReason, type Spreads } from "./rebalance-reason.ts";
 import { regroupReason } from "./regroup.ts";
 import { Relief } from "./relief.ts";
@@ -126,11 +126,6 @@ function* respectingLoad(
   return limited;
 }
 
-function moveStep(model: Model, move: ReplicaMove, reason: string): PlannedStep {
-  const { etaMs } = estimateWork(model, { action: "move", bytes: move.bytes });
-  return { ...move, action: "move", reason, etaMs };
-}
-
 /**
  * Predicts the leaders after the moves. A leader whose replica moves is succeeded by the warm voter with the
  * fewest leaders.
@@ -174,15 +169,7 @@ function* transferSteps(
     leaderships,
     Number.POSITIVE_INFINITY,
   );
-  return moves.map((move) => ({
-    action: "transfer_leader",
-    shard: move.group,
-    from: move.from,
-    to: move.to,
-    reason: leaderBalanceReason(model, move),
-    bytes: 0,
-    etaMs: transferEtaMs(model),
-  }));
+  return moves.map((move) => transferStep(model, { shard: move.group, from: move.from, to: move.to }, leaderBalanceReason(model, move)));
 }
 
 function rebalanceBlockers(model: Model): Blocker[] {
@@ -255,7 +242,7 @@ export function* decommissionInSteps(model: Model, node: NodeId): Steps<Plan> {
   const layout = yield* layoutInSteps(whileDecommissioning(model, node), options);
   // Concurrent decommissions would otherwise choose the same targets.
   for (const job of concurrent) applyWaitingMoves(layout, job);
-  const evacuation = yield* evacuateInSteps(layout, leaving, Number.POSITIVE_INFINITY);
+  const evacuation = yield* evacuateInSteps(layout, leaving);
   const name = nameOf(model, node);
   const steps = evacuation.moves.map((move) =>
     moveStep(model, move, `decommission ${name}: move shard ${move.shard} to ${nameOf(model, move.to)}`),
@@ -358,10 +345,7 @@ export function tasksOf(steps: readonly PlannedStep[]): Task[] {
  * fewest leaders.
  */
 export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
-  const layout = buildLayout(model, {
-    background: false,
-    select: () => selectPlanned(model, [{ shard: shard.id }]),
-  });
+  const layout = layoutOfShard(model, shard.id);
   const layoutShard = layout.shards.get(shard.id);
   if (layoutShard === undefined) return [];
   const steps: PlannedStep[] = [];
@@ -386,15 +370,7 @@ export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
     .sort((a, b) => coldLast(layout, a, b) || counts(a) - counts(b) || a - b);
   if (to !== undefined && from !== undefined && to !== from && counts(to) < counts(from)) {
     const reason = `scatter shard ${shard.id}: transfer its leader to ${nameOf(model, to)}, which has the fewest leaders`;
-    steps.push({
-      action: "transfer_leader",
-      shard: shard.id,
-      from,
-      to,
-      reason,
-      bytes: 0,
-      etaMs: transferEtaMs(model),
-    });
+    steps.push(transferStep(model, { shard: shard.id, from, to }, reason));
   }
   return steps;
 }

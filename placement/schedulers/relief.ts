@@ -17,8 +17,7 @@ import {
   type Source,
 } from "../planner/relocations.ts";
 import { tierOfNode } from "../state/tiers.ts";
-import { estimateWork, transferEtaMs } from "./estimates.ts";
-import type { PlannedStep } from "./plan-cache.ts";
+import { type PlannedStep, moveStep, transferStep } from "./plan-cache.ts";
 
 /** A source is relieved down to this multiple of its tier's busy share, … */
 const aimFactor = 1.05;
@@ -151,14 +150,10 @@ export class Relief {
     const why = `${busyText(model, source)}, and shard ${shard} takes ${coresText(coresOf(model, group))} on its nodes`;
     const path = (step: { from: NodeId; to: NodeId }): string =>
       `from ${nameOf(model, step.from)} to ${nameOf(model, step.to)}`;
-    const steps = moves.map((move): PlannedStep => {
-      const { etaMs } = estimateWork(model, { action: "move", bytes: move.bytes });
-      return { ...move, action: "move", reason: `${why}: move a replica ${path(move)}`, etaMs };
-    });
+    const steps = moves.map((move) => moveStep(model, move, `${why}: move a replica ${path(move)}`));
     if (leader === from) return steps;
-    const transfer = { action: "transfer_leader", shard, from, to: leader, bytes: 0 } as const;
-    const reason = `${why}: transfer its leader ${path(transfer)}`;
-    return [...steps, { ...transfer, reason, etaMs: transferEtaMs(model) }];
+    const transfer = { shard, from, to: leader };
+    return [...steps, transferStep(model, transfer, `${why}: transfer its leader ${path(transfer)}`)];
   }
 }
 

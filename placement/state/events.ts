@@ -37,7 +37,6 @@ export class EventRing {
   readonly #limit: number;
   #start = 0;
   #lastId = 0;
-  readonly #listeners = new Set<(event: PlacementEvent) => void>();
 
   constructor(limit = 10_000) {
     this.#limit = limit;
@@ -55,7 +54,6 @@ export class EventRing {
       this.#events[this.#start] = kept;
       this.#start = (this.#start + 1) % this.#limit;
     }
-    for (const listener of this.#listeners) listener(kept);
   }
 
   /** Returns the buffered events with an id above `since`, oldest first. */
@@ -66,10 +64,5 @@ export class EventRing {
       ...this.#events.slice(0, this.#start),
     ];
     return ordered.filter((event) => event.id > since);
-  }
-
-  listen(listener: (event: PlacementEvent) => void): () => void {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
   }
 }

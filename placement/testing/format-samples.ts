@@ -1,13 +1,4 @@
-import {
-  indivisibilityFields,
-  type JoinReply,
-  type JoinRequest,
-  type NodeReport,
-  type Order,
-  type RegisterReply,
-  type ReportReply,
-  type Settings,
-} from "#proto";
+import { indivisibilityFields, type JoinReply, type JoinRequest, type NodeReport, type Order, type RegisterReply, type ReportReply, type Settings, encodeRouteTable } from "#proto";
 import type { Command } from "../state/commands.ts";
 import type { Step } from "../state/records.ts";
 import type { Tables } from "../state/tables.ts";
@@ -176,7 +167,7 @@ export const joinReplies: readonly JoinReply[] = [
     members: [],
     settings,
     clusterVersion: 5,
-    routes: { ...table, routes: [{ shard, leader: 2 }] },
+    unused: encodeRouteTable({ ...table, routes: [{ shard, leader: 2 }] }),
   },
   { kind: "waiting", clusterId: "c", detail: "d" },
   { kind: "candidate", round: "r", candidate: { ...founder, terms }, boundTo: "c" },

@@ -1,5 +1,4 @@
-import { type Codec, codecOf, type Field, type TypeOf } from "../codec/schema.ts";
-import { decodeRouteTable, encodeRouteTable, type RouteTable } from "../rpc/routes.ts";
+import { type Codec, codecOf, type TypeOf } from "../codec/schema.ts";
 import { type FoundingTypes, foundingTypes } from "./founding.ts";
 
 /**
@@ -57,13 +56,12 @@ const records = {
       router: {
         clusterId: "string",
         members: "uint[]",
-        /** Absent if the responding node has no route table yet. */
-        /** Sent only by older builds, and never read. A large table exceeds the one packet of a response. */
-        routes: "RouteTable?",
+        /** Early releases send a route table here, which no router reads. */
+        unused: "bytes?",
         settings: "VersionedSettings",
         clusterVersion: "ClusterVersion",
       },
-      /** The reply to a request with `replaces` or `damage` that cannot be granted yet. */
+      /** The reply to a request that cannot be granted yet: with `replaces`, `damage`, or behind the barrier. */
       waiting: { clusterId: "string", detail: "string" },
       /**
        * A candidate's reply to a poll. `boundTo` is the cluster id of the charter that it has pledged to or
@@ -90,13 +88,8 @@ const records = {
   },
 } as const;
 
-type Schema = FoundingTypes & typeof records & { readonly RouteTable: Field<RouteTable> };
-
-const schema: Schema = {
-  ...foundingTypes,
-  ...records,
-  RouteTable: { write: encodeRouteTable, read: (r) => decodeRouteTable(r.bytes()) },
-};
+type Schema = FoundingTypes & typeof records;
+const schema: Schema = { ...foundingTypes, ...records };
 
 export type DamageNotice = TypeOf<Schema, "DamageNotice">;
 export type JoinRequest = TypeOf<Schema, "JoinRequest">;

@@ -1,5 +1,5 @@
 import { expect, it, vi } from "vitest";
-import { placementMethods } from "#proto";
+import { placementMethods, type ApiType } from "#proto";
 import { ModelledCluster } from "./model/cluster.ts";
 
 it.each([1_500, 20_000])(
@@ -7,10 +7,13 @@ it.each([1_500, 20_000])(
   (ms) => {
     const cluster = new ModelledCluster({ nodes: 3, shards: 1, settings: { down_after_ms: 15_000 } });
     cluster.run(ms);
-    const events: string[] = [];
-    cluster.leader!.placement!.onEvent(
-      ({ kind, node }) => kind.startsWith("node_") && events.push(`${kind} ${node}`),
-    );
+    const eventsAfter = (since: number): ApiType<"Event">[] => {
+      const response = cluster.admin("events.list", { since });
+      return response.kind === "ok" ? (response.body as { items: ApiType<"Event">[] }).items : [];
+    };
+    const since = eventsAfter(0).at(-1)?.id ?? 0;
+    const events = (): string[] =>
+      eventsAfter(since).flatMap(({ kind, node }) => (kind.startsWith("node_") ? `${kind} ${node}` : []));
     const slow = cluster.join();
     slow.kill();
     cluster.join().kill();
@@ -22,9 +25,9 @@ it.each([1_500, 20_000])(
     cluster.run(3_000);
     slow.start();
     cluster.run(3_000);
-    expect(events).toEqual(["node_joined 4", "node_joined 5"]);
+    expect(events()).toEqual(["node_joined n4", "node_joined n5"]);
     cluster.run(10_000);
-    expect(events.slice(2)).toEqual(["node_suspect 5", "node_down 5"]);
+    expect(events().slice(2)).toEqual(["node_suspect n5", "node_down n5"]);
   },
 );
 

@@ -8,14 +8,7 @@ import { withSizeLimit } from "../../state/apply/size-limits.ts";
 import type { Command } from "../../state/commands.ts";
 import type { KeyspaceSpec } from "../../state/records.ts";
 import { findKeyspace } from "../../state/state.ts";
-import {
-  type AdminContext,
-  type PendingCheck,
-  type RawParameters,
-  type Respond,
-  requireKeyspace,
-  submit,
-} from "../request/context.ts";
+import { type AdminContext, type PendingCheck, type RawParameters, type Respond, requireKeyspace, submit, whenComplete } from "../request/context.ts";
 import { AdminError, type Parameters } from "../request/parameters.ts";
 import { keyspaceView } from "../views/views.ts";
 import { inheritedHistoryMs, missingHistory, takeHistoryMs } from "./key-history.ts";
@@ -178,13 +171,6 @@ function isStarting({ nodes }: Model, shard: GroupModel): boolean {
   const lacksOnlyFailedNodes =
     missing.length > 0 && missing.every(({ nodeId }) => nodes.get(nodeId)?.liveness !== "up");
   return shard.leader === undefined || !lacksOnlyFailedNodes;
-}
-
-function whenComplete(waitFor: AdminContext["waitFor"], missing: PendingCheck, respond: Respond): Respond {
-  return (response) => {
-    if (response.kind !== "ok") return respond(response);
-    waitFor(missing, (detail) => respond(detail === undefined ? response : { kind: "pending", detail }));
-  };
 }
 
 function slotsOf(partition: "hash" | "range", requested: number | undefined, shards: number): number {

@@ -3,13 +3,7 @@
  * @module
  */
 import { standbyText } from "#proto";
-import {
-  type AdminContext,
-  type Handler,
-  type RawParameters,
-  type Respond,
-  submit,
-} from "../request/context.ts";
+import { type AdminContext, type Handler, type RawParameters, type Respond, submit, whenComplete } from "../request/context.ts";
 import { AdminError, type Parameters } from "../request/parameters.ts";
 
 /**
@@ -31,12 +25,7 @@ export function changeStandby(context: AdminContext, parameters: Parameters, res
 
 /** Delays the response until every live node and router has confirmed a route table with the new state. */
 export function awaitStandbyKnown(context: AdminContext, _: RawParameters, respond: Respond): Respond {
-  return (response) => {
-    if (response.kind !== "ok") return respond(response);
-    context.waitFor(context.standbyPending, (detail) =>
-      respond(detail === undefined ? response : { kind: "pending", detail }),
-    );
-  };
+  return whenComplete(context.waitFor, context.standbyPending, respond);
 }
 
 /**

@@ -1,12 +1,11 @@
 import { areNeighbours, boundaryNear, encodeKey, inRange, type NodeId, slotOf } from "#proto";
 import { plural } from "#runtime";
 import { hostConflict } from "../../checkers/jobs.ts";
-import { selectPlanned } from "../../model/cohorts.ts";
 import { Eligibility } from "../../model/eligibility.ts";
 import { type GroupModel, isCaughtUp, isVoter, type Model, type NodeModel } from "../../model/model.ts";
 import { isOneSlot } from "../../model/unsplittable.ts";
 import { beginMerge, beginMove, beginSplit, beginTransfer, splitAt } from "../../operators/create.ts";
-import { buildLayout } from "../../planner/build-layout.ts";
+import { layoutOfShard } from "../../planner/build-layout.ts";
 import { planScatter, tasksOf } from "../../schedulers/plans.ts";
 import { waysMax } from "../../schedulers/rebalance-splits.ts";
 import type { Step } from "../../state/records.ts";
@@ -59,10 +58,7 @@ function requireMoveTarget(model: Model, shard: GroupModel, from: NodeId, node: 
   if (obstacle !== undefined) return blocked(`${row.name} ${obstacle.state} and cannot accept replicas`);
   const conflict = hostConflict(model, shard, from, row.id);
   if (conflict !== undefined) return blocked(conflict);
-  const layout = buildLayout(model, {
-    background: false,
-    select: () => selectPlanned(model, [{ shard: shard.id }]),
-  });
+  const layout = layoutOfShard(model, shard.id);
   const layoutShard = layout.shards.get(shard.id);
   if (layoutShard !== undefined && !layout.fits(layoutShard, row.id, from)) {
     blocked(`${row.name} has too little disk space for shard ${shard.id} (${layoutShard.bytes} bytes)`);

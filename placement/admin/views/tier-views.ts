@@ -5,13 +5,16 @@
 import { type ApiType, type NodeId, temperatureOf } from "#proto";
 import { plural } from "#runtime";
 import { tierProgress, tierReason } from "../../checkers/temperatures.ts";
-import { cohortsOf, selectPlanned } from "../../model/cohorts.ts";
+import { cohortsOf } from "../../model/cohorts.ts";
 import { loadOf, loadsByNode } from "../../model/load.ts";
 import { type Cohort, type GroupModel, isVoter, type Load, type Model } from "../../model/model.ts";
-import { buildLayout } from "../../planner/build-layout.ts";
+import { layoutOfShard } from "../../planner/build-layout.ts";
 import { planTierMoves } from "../../planner/tier-moves.ts";
 import { misplacedReplicas, tierObstacle } from "../../schedulers/tiers.ts";
 import { hasColdLabel, tierOfNode, tierOfShard } from "../../state/tiers.ts";
+
+const ignoredLabelsNote =
+  "the label tier=cold was in use before the upgrade, and has no effect until a keyspace's tier is set";
 
 /** A read counts as hot if served from memory, and otherwise for the tier of the node that served it. */
 export function tiersView(model: Model): ApiType<"Tiers"> {
@@ -43,15 +46,13 @@ export function tiersView(model: Model): ApiType<"Tiers"> {
     reads_per_s: reads,
     read_share: total === 0 ? null : reads / total,
   });
-  const isIgnored = [...state.nodes.values()].some(
-    (row) => hasColdLabel(row) && tierOfNode(state, row.id) === "warm",
-  );
+  const isIgnored = state.cluster?.ignoresTierLabels === true && [...state.nodes.values()].some(hasColdLabel);
   return {
     hot: view(sums.hot),
     warm: view(sums.warm),
     cold: view(sums.cold),
     misplaced_replicas: misplaced,
-    ...(isIgnored ? { note: ignoredLabelsNote(model) } : {}),
+    ...(isIgnored ? { note: ignoredLabelsNote } : {}),
   };
 }
 
@@ -65,12 +66,6 @@ function readsOf(model: Model, cohort: Cohort): [NodeId, Reads][] {
   if (load !== undefined && (tiers.size === 1 || cohort.missesPerSecond === 0))
     return [[leader.nodeId, cohort]];
   return cohort.shards.flatMap((shard) => [...loadsByNode(model, shard)]);
-}
-
-function ignoredLabelsNote({ state }: Model): string {
-  return state.cluster?.ignoresTierLabels === true
-    ? "the label tier=cold was in use before the upgrade, and has no effect until a keyspace's tier is set"
-    : "the label tier=cold has no effect until every node and router is upgraded";
 }
 
 export function shardTemperature(model: Model, shard: GroupModel): number | null {
@@ -98,9 +93,7 @@ export function shardTierView(model: Model, shard: GroupModel): ApiType<"ShardTi
 function whyMisplaced(model: Model, shard: GroupModel): string {
   if (shard.operation !== undefined) return `operation ${shard.operation.id} is running`;
   if (shard.health !== "healthy") return "the shard moves after all its replicas are back";
-  const selection = selectPlanned(model, [{ shard: shard.id }]);
-  const layout = buildLayout(model, { background: false, select: () => selection });
-  const moves = planTierMoves(layout, { only: ({ id }) => id === shard.id });
+  const moves = planTierMoves(layoutOfShard(model, shard.id), { only: ({ id }) => id === shard.id });
   if (moves.length === 0) return tierObstacle(model, shard);
   return model.settings.rebalance_enabled
     ? "its moves are waiting for other moves"

@@ -9,14 +9,14 @@ import {
 import { whyStoreIsNeeded } from "../../checkers/damage.ts";
 import { countedTasks, pendingSplits, remainingWork, taskBlocker } from "../../checkers/jobs.ts";
 import { keyspaceSize } from "../../checkers/size-limits.ts";
-import { countShards, selectPlanned } from "../../model/cohorts.ts";
+import { countShards } from "../../model/cohorts.ts";
 import { conditionOf, isJoining } from "../../model/conditions.ts";
 import { loadOf } from "../../model/load.ts";
 import { type GroupModel, type Model, type NodeModel, nameOf } from "../../model/model.ts";
 import { snapshotObstacle } from "../../operators/merge.ts";
 import { MoveLimiter } from "../../operators/move-limiter.ts";
 import { groupOf } from "../../operators/progress.ts";
-import { buildLayout } from "../../planner/build-layout.ts";
+import { layoutOfShard } from "../../planner/build-layout.ts";
 import { emptyNodes } from "../../schedulers/empty-nodes.ts";
 import { copiedShare, type Estimate, estimateJob, estimateOperation } from "../../schedulers/estimates.ts";
 import { planDecommission } from "../../schedulers/plans.ts";
@@ -373,10 +373,7 @@ function taskView(model: Model, task: Task): ApiType<"Task"> | undefined {
 /** Returns a shard's location and the latest decisions about it, oldest first. */
 export function whyView(model: Model, shard: GroupModel): ApiType<"Why"> {
   const decisions = model.state.decisions.get(shard.id) ?? [];
-  const layout = buildLayout(model, {
-    background: false,
-    select: () => selectPlanned(model, [{ shard: shard.id }]),
-  });
+  const layout = layoutOfShard(model, shard.id);
   const copysets = new Set(layout.on(shard.id).map((node) => layout.copysetOf(node)));
   return {
     ...locateView(model, shard),
