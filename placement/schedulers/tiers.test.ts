@@ -1,3 +1,4 @@
+import { tiersView } from "../admin/views/tier-views.ts";
 import { describe, expect, it } from "vitest";
 import type { KeyspaceTier, NodeId } from "#proto";
 import { planKeyspace } from "../checkers/keyspaces.ts";
@@ -136,14 +137,13 @@ describe("moves between tiers", () => {
     expect(placed.map(String).sort()).toEqual([...Array(4).fill("4,5,6"), ...Array(4).fill("7,8,9")]);
   });
 
-  it.each([{ version: 4 }, { ignoresTierLabels: true }] as const)(
-    "do not follow labels that predate tiers: %o",
-    (fields) => {
-      const model = tiered(3, 3, [...many(3, 1, rotated([1, 2, 3])), ...many(3, 4, rotated([4, 5, 6]))]);
-      model.state.cluster = { ...model.state.cluster!, ...fields };
-      expect(planRebalance(model).steps).toEqual([]);
-    },
-  );
+  it("do not follow labels that predate tiers, and the status says so", () => {
+    const model = tiered(3, 3, [...many(3, 1, rotated([1, 2, 3])), ...many(3, 4, rotated([4, 5, 6]))]);
+    expect(tiersView(model).note).toBeUndefined();
+    model.state.cluster = { ...model.state.cluster!, ignoresTierLabels: true };
+    expect(planRebalance(model).steps).toEqual([]);
+    expect(tiersView(model).note).toMatch(/no effect until a keyspace's tier is set/);
+  });
 });
 
 describe("balance is judged within a tier", () => {

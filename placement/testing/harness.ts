@@ -35,7 +35,7 @@ import { jobView, operationView } from "../admin/views/views.ts";
 import { type JoinOutcome, requestToJoin } from "../agent/join.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { Placement } from "../placement.ts";
-import { bootstrapNodeId, bootstrapReplica } from "../state/first-replica.ts";
+import { bootstrapNodeId, bootstrapReplica } from "./sole-founder.ts";
 import type { KeyspaceSpec } from "../state/records.ts";
 
 /**
