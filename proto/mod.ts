@@ -27,7 +27,15 @@ export {
   noBytes,
   prefixEnd,
 } from "./codec/bytes.ts";
-export { decode, decodeRaw, encode, encodeTransient, FieldReader, ProtocolError, tryDecode } from "./codec/msgpack.ts";
+export {
+  decode,
+  decodeRaw,
+  encode,
+  encodeTransient,
+  FieldReader,
+  ProtocolError,
+  tryDecode,
+} from "./codec/msgpack.ts";
 export { ofWords, readU16, readU32, readU64, writeSorted } from "./codec/numbers.ts";
 export { type Codec, codecOf, type TypeOf } from "./codec/schema.ts";
 export { shortText } from "./codec/short-text.ts";

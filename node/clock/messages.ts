@@ -55,14 +55,14 @@ export function decodeClockMessage(body: Uint8Array): ClockMessage | undefined {
 }
 
 function readMessage(body: Uint8Array): ClockMessage | undefined {
-    const f = FieldReader.of(body, "clock message");
-    if (f.text() !== topic) return undefined;
-    const kind = f.choice(["request", "response"] as const);
-    const id = { process: f.text(), sentMs: f.number() };
-    if (kind === "request") return { kind, id, systemMicros: f.optional((r) => r.integer()) };
-    const systemMicros = f.integer();
-    const nodes = f.integer();
-    const confirmedMicros = f.optional((r) => r.integer());
-    const site = { host: f.text(), hosts: f.integer() };
-    return { kind, id, systemMicros, nodes, confirmedMicros, site };
+  const f = FieldReader.of(body, "clock message");
+  if (f.text() !== topic) return undefined;
+  const kind = f.choice(["request", "response"] as const);
+  const id = { process: f.text(), sentMs: f.number() };
+  if (kind === "request") return { kind, id, systemMicros: f.optional((r) => r.integer()) };
+  const systemMicros = f.integer();
+  const nodes = f.integer();
+  const confirmedMicros = f.optional((r) => r.integer());
+  const site = { host: f.text(), hosts: f.integer() };
+  return { kind, id, systemMicros, nodes, confirmedMicros, site };
 }

@@ -1,4 +1,14 @@
-import { type Candidate, type Charter, type ClusterId, decodeJoinReply, decodeJoinRequest, encodeJoinReply, encodeJoinRequest, type FoundingPoll, tryDecode } from "#proto";
+import {
+  type Candidate,
+  type Charter,
+  type ClusterId,
+  decodeJoinReply,
+  decodeJoinRequest,
+  encodeJoinReply,
+  encodeJoinRequest,
+  type FoundingPoll,
+  tryDecode,
+} from "#proto";
 import type { Cancel, Clock, Random } from "#runtime";
 import type { JoinExchange } from "#transport";
 import { chooseFounders, clusterIdOf, describeTerms, namesOf, type Response } from "./charter.ts";

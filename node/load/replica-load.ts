@@ -21,7 +21,8 @@ export function replicaLoadOf({ shards, routes, cpu: meter }: Parts, group: Grou
   const machine = shards.machineOf(group);
   if (load === undefined || rates === undefined || machine === undefined) return undefined;
   const cpu = meter.attribute(load.work(), machine.leadership.isLeader);
-  const isLarge = cpu.leaderCores + cpu.applyCores + cpu.readCores >= checkedShares.replica * meter.average.cores;
+  const isLarge =
+    cpu.leaderCores + cpu.applyCores + cpu.readCores >= checkedShares.replica * meter.average.cores;
   if (!isLarge || meter.busyShare < checkedShares.node) return { ...rates, cpu };
   const partition = routes.keyspaceById(machine.descriptor?.keyspace ?? 0)?.descriptor.partition;
   const indivisible = partition && load.indivisibility(partition);

@@ -1,5 +1,22 @@
 import { backoffMs } from "#client/shared";
-import { type Address, buildTooOldError, type ClusterId, type DamageNotice, decodeJoinReply, decodeJoinRequest, encodeJoinReply, encodeJoinRequest, type JoinReply, type JoinRequest, type NodeId, ProtocolError, previousClusterVersion, supportedClusterVersion, type VersionedSettings, tryDecode } from "#proto";
+import {
+  type Address,
+  buildTooOldError,
+  type ClusterId,
+  type DamageNotice,
+  decodeJoinReply,
+  decodeJoinRequest,
+  encodeJoinReply,
+  encodeJoinRequest,
+  type JoinReply,
+  type JoinRequest,
+  type NodeId,
+  ProtocolError,
+  previousClusterVersion,
+  supportedClusterVersion,
+  tryDecode,
+  type VersionedSettings,
+} from "#proto";
 import type { Cancel, Clock, Logger } from "#runtime";
 import type { JoinExchange, JoinResponse } from "#transport";
 

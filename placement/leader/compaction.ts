@@ -1,4 +1,12 @@
-import { addressOf, encode, FieldReader, type GroupId, type NodeId, placementMethods, tryDecode } from "#proto";
+import {
+  addressOf,
+  encode,
+  FieldReader,
+  type GroupId,
+  type NodeId,
+  placementMethods,
+  tryDecode,
+} from "#proto";
 import type { GroupHost } from "#raft/host";
 import type { PlacementDependencies } from "../dependencies.ts";
 import type { Model } from "../model/model.ts";

@@ -1,4 +1,13 @@
-import { addressOf, type NodeId, nodeStorageMethod, type StorageRequest, type StorageStatus, storageRequestCodec, storageStatusCodec, tryDecode } from "#proto";
+import {
+  addressOf,
+  type NodeId,
+  nodeStorageMethod,
+  type StorageRequest,
+  type StorageStatus,
+  storageRequestCodec,
+  storageStatusCodec,
+  tryDecode,
+} from "#proto";
 import type { PlacementDependencies } from "../dependencies.ts";
 
 /** Shorter than a router's admin attempt, which must get a response even if the node fails. */

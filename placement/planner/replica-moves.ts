@@ -261,10 +261,7 @@ export function evacuate(layout: Layout, leaving: ReadonlySet<NodeId>): Evacuati
   return complete(evacuateInSteps(layout, leaving));
 }
 
-export function* evacuateInSteps(
-  layout: Layout,
-  leaving: ReadonlySet<NodeId>,
-): Steps<Evacuation> {
+export function* evacuateInSteps(layout: Layout, leaving: ReadonlySet<NodeId>): Steps<Evacuation> {
   const moves: ReplicaMove[] = [];
   const stuck: { shard: LayoutShard; from: NodeId }[] = [];
   for (const shard of layout.shards.values()) {

@@ -1,4 +1,3 @@
-import { beginTransfer } from "../operators/create.ts";
 import { type NodeId, tiers } from "#proto";
 import { selectSample } from "../model/cohorts.ts";
 import { failureCooldownMs, hasJustLeft, recentOperations, returnCooldownMs } from "../model/cooldowns.ts";
@@ -17,6 +16,7 @@ import {
 } from "../model/model.ts";
 import { isAutomatic } from "../model/priority.ts";
 import type { Steps } from "../model/steps.ts";
+import { beginTransfer } from "../operators/create.ts";
 import { cpuLoadsOf } from "../planner/cpu-loads.ts";
 import { spread } from "../planner/layout.ts";
 import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";

@@ -18,7 +18,11 @@ export interface PlannedStep {
 
 type Endpoints = Pick<PlannedStep, "shard" | "from" | "to">;
 
-export function moveStep(model: Model, move: Endpoints & { readonly bytes: number }, reason: string): PlannedStep {
+export function moveStep(
+  model: Model,
+  move: Endpoints & { readonly bytes: number },
+  reason: string,
+): PlannedStep {
   const { etaMs } = estimateWork(model, { action: "move", bytes: move.bytes });
   return { ...move, action: "move", reason, etaMs };
 }

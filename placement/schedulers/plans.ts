@@ -33,7 +33,7 @@ import type { Task } from "../state/records.ts";
 import { leaderBalanceReason, leaderSpread } from "./balance-leaders.ts";
 import { holdingsOf, replicaBalanceReason, separationReason } from "./balance-replicas.ts";
 import { estimatePlan } from "./estimates.ts";
-import { type Blocker, type Plan, type PlannedStep, moveStep, transferStep } from "./plan-cache.ts";
+import { type Blocker, moveStep, type Plan, type PlannedStep, transferStep } from "./plan-cache.ts";
 import { imbalanceOf, measureOf, rebalanceReason, type Spreads } from "./rebalance-reason.ts";
 import { regroupReason } from "./regroup.ts";
 import { Relief } from "./relief.ts";
@@ -169,7 +169,13 @@ function* transferSteps(
     leaderships,
     Number.POSITIVE_INFINITY,
   );
-  return moves.map((move) => transferStep(model, { shard: move.group, from: move.from, to: move.to }, leaderBalanceReason(model, move)));
+  return moves.map((move) =>
+    transferStep(
+      model,
+      { shard: move.group, from: move.from, to: move.to },
+      leaderBalanceReason(model, move),
+    ),
+  );
 }
 
 function rebalanceBlockers(model: Model): Blocker[] {

@@ -17,7 +17,7 @@ import {
   type Source,
 } from "../planner/relocations.ts";
 import { tierOfNode } from "../state/tiers.ts";
-import { type PlannedStep, moveStep, transferStep } from "./plan-cache.ts";
+import { moveStep, type PlannedStep, transferStep } from "./plan-cache.ts";
 
 /** A source is relieved down to this multiple of its tier's busy share, … */
 const aimFactor = 1.05;

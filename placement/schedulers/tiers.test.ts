@@ -1,6 +1,6 @@
-import { tiersView } from "../admin/views/tier-views.ts";
 import { describe, expect, it } from "vitest";
 import type { KeyspaceTier, NodeId } from "#proto";
+import { tiersView } from "../admin/views/tier-views.ts";
 import { planKeyspace } from "../checkers/keyspaces.ts";
 import { checkPlacementVoters } from "../checkers/membership.ts";
 import { checkMerges } from "../checkers/merges.ts";

@@ -1,4 +1,14 @@
-import { addressOf, type NodeId, type ReplicaDescriptor, type ScrubReply, type ScrubRequest, scrubMethod, scrubReplyCodec, scrubRequestCodec, tryDecode } from "#proto";
+import {
+  addressOf,
+  type NodeId,
+  type ReplicaDescriptor,
+  type ScrubReply,
+  type ScrubRequest,
+  scrubMethod,
+  scrubReplyCodec,
+  scrubRequestCodec,
+  tryDecode,
+} from "#proto";
 import { invariant } from "#runtime";
 import type { PlacementDependencies } from "../dependencies.ts";
 import type { Comparison } from "../state/records.ts";
@@ -112,7 +122,8 @@ export class GroupCheck {
     const cacheAgeMsMax = Math.ceil(clock.nowMs() - freshSinceMs);
     const body = scrubRequestCodec.encode({ ...request, step, replicaId: replica.replicaId, cacheAgeMsMax });
     rpc.call(addressOf(replica.nodeId), scrubMethod, body, timeoutMs, (result) => {
-      if (!this.#hasEnded) done(result.ok ? (tryDecode(scrubReplyCodec.decode, result.body) ?? malformed) : silent);
+      if (!this.#hasEnded)
+        done(result.ok ? (tryDecode(scrubReplyCodec.decode, result.body) ?? malformed) : silent);
     });
   }
 }

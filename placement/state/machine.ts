@@ -1,4 +1,14 @@
-import { decodeConfContext, encode, FieldReader, type GroupId, type NodeId, ProtocolError, type ReplicaId, replicasOfConf, tryDecode } from "#proto";
+import {
+  decodeConfContext,
+  encode,
+  FieldReader,
+  type GroupId,
+  type NodeId,
+  ProtocolError,
+  type ReplicaId,
+  replicasOfConf,
+  tryDecode,
+} from "#proto";
 import type { ConfChange, ConfState, Entry } from "#raft/core";
 import type { GroupView, ScrubMark, StateMachine } from "#raft/host";
 import type { Clock } from "#runtime";

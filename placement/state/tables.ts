@@ -1,4 +1,18 @@
-import { type Codec, codecOf, encode, FieldReader, type GroupId, type KeyspaceDescriptor, type MergedInto, metaTags, ProtocolError, type ShardDescriptor, shortArchiveId, writeSorted, tryDecode } from "#proto";
+import {
+  type Codec,
+  codecOf,
+  encode,
+  FieldReader,
+  type GroupId,
+  type KeyspaceDescriptor,
+  type MergedInto,
+  metaTags,
+  ProtocolError,
+  type ShardDescriptor,
+  shortArchiveId,
+  tryDecode,
+  writeSorted,
+} from "#proto";
 import type { ScrubbedRange } from "#raft/host";
 import { invariant } from "#runtime";
 import { type Engine, type Family, type Range, scannedRows } from "#storage";

@@ -1,4 +1,14 @@
-import { indivisibilityFields, type JoinReply, type JoinRequest, type NodeReport, type Order, type RegisterReply, type ReportReply, type Settings, encodeRouteTable } from "#proto";
+import {
+  encodeRouteTable,
+  indivisibilityFields,
+  type JoinReply,
+  type JoinRequest,
+  type NodeReport,
+  type Order,
+  type RegisterReply,
+  type ReportReply,
+  type Settings,
+} from "#proto";
 import type { Command } from "../state/commands.ts";
 import type { Step } from "../state/records.ts";
 import type { Tables } from "../state/tables.ts";

@@ -35,8 +35,8 @@ import { jobView, operationView } from "../admin/views/views.ts";
 import { type JoinOutcome, requestToJoin } from "../agent/join.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { Placement } from "../placement.ts";
-import { bootstrapNodeId, bootstrapReplica } from "./sole-founder.ts";
 import type { KeyspaceSpec } from "../state/records.ts";
+import { bootstrapNodeId, bootstrapReplica } from "./sole-founder.ts";
 
 /**
  * Runs several nodes with real Raft hosts, transports and placement in one process, under a virtual clock.

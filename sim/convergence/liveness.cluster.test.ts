@@ -1,5 +1,5 @@
 import { expect, it, vi } from "vitest";
-import { placementMethods, type ApiType } from "#proto";
+import { type ApiType, placementMethods } from "#proto";
 import { ModelledCluster } from "./model/cluster.ts";
 
 it.each([1_500, 20_000])(

@@ -8,7 +8,15 @@ import { withSizeLimit } from "../../state/apply/size-limits.ts";
 import type { Command } from "../../state/commands.ts";
 import type { KeyspaceSpec } from "../../state/records.ts";
 import { findKeyspace } from "../../state/state.ts";
-import { type AdminContext, type PendingCheck, type RawParameters, type Respond, requireKeyspace, submit, whenComplete } from "../request/context.ts";
+import {
+  type AdminContext,
+  type PendingCheck,
+  type RawParameters,
+  type Respond,
+  requireKeyspace,
+  submit,
+  whenComplete,
+} from "../request/context.ts";
 import { AdminError, type Parameters } from "../request/parameters.ts";
 import { keyspaceView } from "../views/views.ts";
 import { inheritedHistoryMs, missingHistory, takeHistoryMs } from "./key-history.ts";

@@ -3,7 +3,14 @@
  * @module
  */
 import { standbyText } from "#proto";
-import { type AdminContext, type Handler, type RawParameters, type Respond, submit, whenComplete } from "../request/context.ts";
+import {
+  type AdminContext,
+  type Handler,
+  type RawParameters,
+  type Respond,
+  submit,
+  whenComplete,
+} from "../request/context.ts";
 import { AdminError, type Parameters } from "../request/parameters.ts";
 
 /**

@@ -100,7 +100,11 @@ export function submit(context: AdminContext, change: AdminChange, respond: Resp
 }
 
 /** Delays a successful response until `missing` returns undefined, or else responds with `pending`. */
-export function whenComplete(waitFor: AdminContext["waitFor"], missing: PendingCheck, respond: Respond): Respond {
+export function whenComplete(
+  waitFor: AdminContext["waitFor"],
+  missing: PendingCheck,
+  respond: Respond,
+): Respond {
   return (response) => {
     if (response.kind !== "ok") return respond(response);
     waitFor(missing, (detail) => respond(detail === undefined ? response : { kind: "pending", detail }));

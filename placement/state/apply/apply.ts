@@ -2,7 +2,7 @@ import { changeSettings, knownSettings } from "#proto";
 import type { Command, CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
 import type { Tables } from "../tables.ts";
-import { recordReport, changeArchive } from "./archives.ts";
+import { changeArchive, recordReport } from "./archives.ts";
 import { recordAudit } from "./audit.ts";
 import { checked } from "./invariants.ts";
 import { beginJob, endJob, extendJob, settleTask } from "./jobs.ts";
@@ -20,7 +20,7 @@ import {
 } from "./nodes.ts";
 import { advanceOperation, beginOperation, decideSplit, endOperation, finish } from "./operations.ts";
 import { type Applied, done, rejected } from "./result.ts";
-import { trackScrubs, recordCheck, recordFailure, startRun, endRun } from "./scrubs.ts";
+import { endRun, recordCheck, recordFailure, startRun, trackScrubs } from "./scrubs.ts";
 import {
   createKeyspace,
   deleteKeyspace,
@@ -31,9 +31,9 @@ import {
   splitShard,
 } from "./shards.ts";
 import { setKeyspaceFull, setKeyspaceLimit } from "./size-limits.ts";
-import { setStandby, closeCluster, openCluster } from "./standby.ts";
+import { closeCluster, openCluster, setStandby } from "./standby.ts";
 import { setKeyspaceTier, setShardsQuiet, setShardsTier } from "./tiers.ts";
-import { putToken, importTokens, revokeToken, recordUses } from "./tokens.ts";
+import { importTokens, putToken, recordUses, revokeToken } from "./tokens.ts";
 
 /** How long, and how many, idempotency records are kept. */
 export const idempotencyRetentionMicros: number = 24 * 3_600_000_000;
@@ -124,11 +124,20 @@ const appliers: { readonly [Name in keyof Commands]: Apply<Name> } = {
 };
 
 /** @param name - that of the command. As a parameter, it lets the compiler match the two. */
-function applyOne<Name extends keyof Commands>(tables: Tables, name: Name, command: Commands[Name], stampMicros: number): Applied {
+function applyOne<Name extends keyof Commands>(
+  tables: Tables,
+  name: Name,
+  command: Commands[Name],
+  stampMicros: number,
+): Applied {
   return appliers[name](tables, command, stampMicros);
 }
 
-function recordCompaction(_tables: Tables, { count, reason, shard }: CommandOf<"logs.compacted">, atMicros: number): Applied {
+function recordCompaction(
+  _tables: Tables,
+  { count, reason, shard }: CommandOf<"logs.compacted">,
+  atMicros: number,
+): Applied {
   return done(count, { atMicros, kind: "logs_compacted", reason, ...(shard === undefined ? {} : { shard }) });
 }
 

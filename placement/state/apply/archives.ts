@@ -25,7 +25,11 @@ export function changeArchive(
 }
 
 /** @returns as its value the request for a base that is still open, or 0 */
-export function recordReport(tables: Tables, command: CommandOf<"archive.report">, atMicros: number): Applied {
+export function recordReport(
+  tables: Tables,
+  command: CommandOf<"archive.report">,
+  atMicros: number,
+): Applied {
   const { report, baseServedMicros } = command;
   const { archives } = tables.state;
   const before = archives.get(shortArchiveId(report.archive));

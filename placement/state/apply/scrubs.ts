@@ -21,7 +21,6 @@ import {
 import type { Tables } from "../tables.ts";
 import { type Applied, done, rejected } from "./result.ts";
 
-
 /** @returns a value of `checkCoverage` */
 export function recordCheck(tables: Tables, c: CommandOf<"scrub.record">, atMicros: number): Applied {
   const { state } = tables;
@@ -65,7 +64,11 @@ function recordMismatch(tables: Tables, mismatch: Comparison): void {
 }
 
 /** A request that names an existing run joins it. */
-export function startRun(tables: Tables, { id, shard }: CommandOf<"scrub.start">, startedMicros: number): Applied {
+export function startRun(
+  tables: Tables,
+  { id, shard }: CommandOf<"scrub.start">,
+  startedMicros: number,
+): Applied {
   const last = tables.state.scrubRun;
   if (last !== undefined && id <= last.id)
     return last.shard === shard ? done() : rejected("another scrub is running: wait for it, or cancel it");
