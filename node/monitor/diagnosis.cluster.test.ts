@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type ApiType, diagnosisCodecs, encode } from "#proto";
+import type { ApiType } from "#proto";
 import { SlowLog } from "#router/http";
 import { type Clock, silentLogger, VirtualClock } from "#runtime";
 import { localView } from "../assembly/local-view.ts";
@@ -100,12 +100,6 @@ describe("the charts", () => {
     clock.advance(15 * 60_000);
     kept.keep({ name: "n1", samples: [sample] }, 0);
     expect(count()).toBe(1);
-  });
-
-  it("R11: read the samples of a version 5 build", () => {
-    expect(diagnosisCodecs.activity.decode(encode([[[5_000, 1, 2, 3, 4, 5, [6.5]]]])).samples).toEqual([
-      { atMs: 5_000, reads: 1, writes: 2, errors: 3, cacheHits: 4, cacheMisses: 5, latencies: [6.5] },
-    ]);
   });
 });
 

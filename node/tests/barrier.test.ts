@@ -62,7 +62,8 @@ describe("R141: a cluster below the previous release's version", () => {
     c.start("n1", { logger: { ...silentLogger, warn: (fields: object) => void logged.push(fields) } });
     c.untilReason(
       "n1",
-      "waiting for a quorum of placement, and for n2, n3; each is down, or runs a build too old to respond; " +
+      "waiting for a quorum of placement, and for n2, n3; " +
+        "each is down, or runs a build too old to respond; " +
         "use kvorum recover only if most data directories are lost",
     );
     c.start("n2");

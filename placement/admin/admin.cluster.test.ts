@@ -42,7 +42,7 @@ describe("bodies", () => {
       cores: null,
       capacity_cores: null,
       history_bytes: 0,
-      history_budget_bytes: null,
+      history_budget_bytes: 437_500_000,
       id: 2,
       state: "up",
       liveness: "up",

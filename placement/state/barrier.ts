@@ -67,8 +67,8 @@ export function awaitedBuildsText(nodes: readonly NodeBuild[]): string {
 }
 
 /**
- * A node of cluster version 1 has another format of packets, so it is silent even while it runs. The text must
- * therefore not suggest that a silent node is lost.
+ * A node of cluster version 1 has another format of packets, so it is silent even while it runs. The text
+ * must therefore not suggest that a silent node is lost.
  * @param silent - the nodes that are known not to respond
  */
 export function awaitedQuorumText(silent: readonly { readonly name: string }[]): string {

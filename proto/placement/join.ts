@@ -61,7 +61,7 @@ const records = {
         settings: "VersionedSettings",
         clusterVersion: "ClusterVersion",
       },
-      /** The reply to a request that cannot be granted yet: with `replaces`, `damage`, or behind the barrier. */
+      /** A request must wait: one with `replaces` or `damage`, or any join behind the barrier. */
       waiting: { clusterId: "string", detail: "string" },
       /**
        * A candidate's reply to a poll. `boundTo` is the cluster id of the charter that it has pledged to or
