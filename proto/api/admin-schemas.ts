@@ -3,7 +3,22 @@ export const adminSchemas = {
   Cluster: {
     description: "The status of the cluster",
     type: "object",
-    required: ["cluster", "cluster_id", "version", "placement", "nodes", "shards", "can_lose", "config"],
+    required: [
+      "cluster",
+      "cluster_id",
+      "version",
+      "placement",
+      "nodes",
+      "shards",
+      "shard_conditions",
+      "can_lose",
+      "survival",
+      "empty_nodes",
+      "config",
+      "tiers",
+      "scrub",
+      "archives",
+    ],
     properties: {
       cluster: { type: ["string", "null"] },
       cluster_id: { type: ["string", "null"] },
@@ -513,7 +528,7 @@ export const adminSchemas = {
   Why: {
     description: "The location of a key, and the placement decisions that led to it, oldest first",
     type: "object",
-    required: ["shard", "leader", "replicas", "epoch", "keyspace", "decisions"],
+    required: ["shard", "leader", "replicas", "epoch", "keyspace", "tier", "copysets", "decisions"],
     properties: {
       shard: { type: "integer" },
       leader: { type: ["string", "null"] },

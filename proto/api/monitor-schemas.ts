@@ -15,7 +15,7 @@ export const monitorSchemas = {
     description:
       "The permissions of the request's token. `level`, `keyspace` and `prefix` are its first grant.",
     type: "object",
-    required: ["level", "token_required", "server", "version"],
+    required: ["level", "grants", "token_required", "server", "version"],
     properties: {
       level: { type: "string", enum: ["metrics", "read", "backup", "write", "admin"] },
       keyspace: { description: "The token covers only keys of this keyspace", type: "string" },

@@ -28,7 +28,7 @@ export function ageText(ms: number | undefined): string {
 }
 
 /** One sentence for each archive that needs attention. */
-export function archiveProblems(archives: readonly Archive[] = []): string[] {
+export function archiveProblems(archives: readonly Archive[]): string[] {
   return archives.flatMap(({ location, problem }) =>
     problem === undefined ? [] : [`Archive ${location}: ${problem}.`],
   );

@@ -24,7 +24,7 @@ export function isRestrictable(role: Grant["role"]): boolean {
 type Granted = Pick<Access, "grants">;
 
 /** The grants with at least this role. */
-export function grantsOf({ grants = [] }: Granted, least: Grant["role"]): readonly Grant[] {
+export function grantsOf({ grants }: Granted, least: Grant["role"]): readonly Grant[] {
   return grants.filter(({ role }) => roles.indexOf(role) >= roles.indexOf(least));
 }
 

@@ -9,7 +9,7 @@ import { count, duration, percent, plural, time } from "./format.ts";
  * How recently all shards were checked, or else which share of them. The summary includes placement and the
  * internal shards, so its counts would contradict the number of shards beside it.
  */
-export function scrubText(scrub: NonNullable<Cluster["scrub"]>): string {
+export function scrubText(scrub: Cluster["scrub"]): string {
   if (scrub.mismatch > 0) return `${count(scrub.mismatch)} mismatched`;
   if (scrub.ok === 0) return "not yet";
   // Rounds down, so that 100% is never shown while a shard is unchecked.
@@ -24,7 +24,7 @@ export function shardScrubText({ scrub }: Pick<Shard, "scrub">): string {
 }
 
 export function scrubProblems(scrub: Cluster["scrub"]): string[] {
-  if (scrub === undefined || scrub.overdue === 0) return [];
+  if (scrub.overdue === 0) return [];
   const shards = plural(scrub.overdue, "shard");
   return [`The scrub of ${shards}, counting internal ones, is overdue. Run kvorum scrub to see why.`];
 }

@@ -63,7 +63,7 @@ export interface UndoRequest {
 export function withPage(tally: Tally, page: UndoPage): Tally {
   const counts = { ...tally.counts };
   for (const [result, keys] of Object.entries(page.counts)) counts[result] = (counts[result] ?? 0) + keys;
-  const { first = tally.first, until, resolved, cursor, written = 0, in_doubt = 0, index_keys = 0 } = page;
+  const { first = tally.first, until, resolved, cursor, written, in_doubt, index_keys } = page;
   return {
     counts,
     samples: firstOfEach([...tally.samples, ...page.samples], samplesMax),

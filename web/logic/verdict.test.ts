@@ -4,6 +4,7 @@ import { nextStepOf } from "./plans.ts";
 import { verdictOf, verdictWithoutPlacement } from "./verdict.ts";
 
 const nowMs = Date.parse("2026-01-01T12:00:00Z");
+const none = { total: 0, healthy: 0, changing: 0, degraded: 0, unavailable: 0 };
 
 function statusOf(
   nodes: readonly Partial<ClusterNode>[],
@@ -19,8 +20,12 @@ function statusOf(
     heartbeat_age_ms: 100,
     version: "1",
   };
+  const counts = { total: 16, healthy: 16, under_replicated: 0, leaderless: 0, ...shards };
+  const { total, healthy, under_replicated: degraded, leaderless: unavailable } = counts;
   const cluster = {
-    shards: { total: 16, healthy: 16, under_replicated: 0, leaderless: 0, ...shards },
+    shards: counts,
+    shard_conditions: { user: { ...none, total, healthy, degraded, unavailable }, internal: none },
+    scrub: { mismatch: 0 },
     can_lose: { nodes: canLose, reason: "placement has 1 of 1 voter up" },
     config: { replicas: 3, down_after_ms: 300_000 },
   } as unknown as Cluster;
@@ -81,7 +86,6 @@ describe("the verdict", () => {
 
   it("says that all keys are available only if nothing is known to reject requests", () => {
     const lost = statusOf([{}, {}, silent], { under_replicated: 16 }, 0);
-    const none = { total: 0, healthy: 0, changing: 0, degraded: 0, unavailable: 0 };
     const electing = { user: { ...none, total: 16, changing: 1, degraded: 15 }, internal: none };
     const changes: Partial<Cluster>[] = [
       { closed: true },
@@ -158,7 +162,6 @@ describe("the verdict", () => {
 });
 
 describe("the verdict names the real cause", () => {
-  const none = { total: 0, healthy: 0, changing: 0, degraded: 0, unavailable: 0 };
   const having = (status: Status, user: object, more: object = {}): Status => ({
     ...status,
     cluster: {

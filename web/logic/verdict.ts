@@ -4,7 +4,7 @@
  */
 import { type NodeFinding, nodeFindings } from "#proto/findings";
 import type { ClusterEvent, ClusterNode, Status, Tone, Views } from "../api/types.ts";
-import { conditionsOf, unhealthyOf } from "./conditions.ts";
+import { unhealthyOf } from "./conditions.ts";
 import { capital, count, duration, names, plural } from "./format.ts";
 
 export interface Verdict {
@@ -43,7 +43,7 @@ export function verdictOf(
   withoutNats: readonly string[] = [],
 ): Verdict {
   const { shards, can_lose: canLose } = status.cluster;
-  const { user, internal, outage } = conditionsOf(status.cluster);
+  const { user, internal, outage } = status.cluster.shard_conditions;
   const members = status.nodes.filter(({ membership }) => membership !== "decommissioned");
   const lost = lostNodes(status);
   const findings = nodeFindings(members).filter(({ isTransient }) => isTransient !== true);
@@ -113,7 +113,7 @@ function availabilityText({ cluster, nodes }: Status): string {
   const isCertain =
     shards.total > 0 &&
     shards.leaderless === 0 &&
-    (scrub?.mismatch ?? 0) === 0 &&
+    scrub.mismatch === 0 &&
     closed !== true &&
     !nodes.some(mayReject);
   if (!isCertain) return "";
@@ -148,7 +148,7 @@ function byCause(lost: readonly string[], withoutNats: readonly string[]) {
 }
 
 function mismatchProblems({ cluster: { scrub } }: Status): Problem[] {
-  if (scrub === undefined || scrub.mismatch === 0) return [];
+  if (scrub.mismatch === 0) return [];
   const what = `The replicas of ${plural(scrub.mismatch, "shard")} differ.`;
   return [{ isCritical: false, what, advice: "Nothing is repaired automatically: see kvorum scrub show." }];
 }
@@ -160,7 +160,7 @@ function replicaProblems(
 ): Problem[] {
   // A restart does not help a damaged node, which has its own advice.
   const lost = absent.filter(({ damage }) => damage === undefined);
-  const { user, internal } = conditionsOf(status.cluster);
+  const { user, internal } = status.cluster.shard_conditions;
   const who = lost.map(({ name }) => name);
   const loss = lossText(who, withoutNats);
   const remedy = remedyText(who, withoutNats);

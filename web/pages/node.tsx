@@ -65,7 +65,7 @@ export function NodePage({ parameters }: Route) {
   if (name === undefined) return <Loaded from={cluster}>{() => <Empty>No node has joined.</Empty>}</Loaded>;
   // Without a quorum the status is out of date, but the charts are not.
   const node = views === undefined ? status?.nodes.find((one) => one.name === name) : undefined;
-  const emptiness = node && status?.cluster.empty_nodes?.filter(({ nodes }) => nodes.includes(name));
+  const emptiness = node && status?.cluster.empty_nodes.filter(({ nodes }) => nodes.includes(name));
   const title = (
     <>
       Node {visible(name)} {node !== undefined && <NodeState node={node} />}

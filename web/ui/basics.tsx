@@ -148,9 +148,9 @@ export function Select<T extends string>({ label, value, options, onChange }: Ch
 }
 
 /** @param share - from 0 to 1 */
-export function Meter({ share, tone = "info" }: { readonly share: number; readonly tone?: Tone }) {
+export function Meter({ share }: { readonly share: number }) {
   return (
-    <span class={`meter ${tone}`} aria-hidden="true">
+    <span class="meter info" aria-hidden="true">
       <span style={{ width: `${Math.min(1, share || 0) * 100}%` }} />
     </span>
   );

@@ -1,6 +1,7 @@
 import type { ComponentChildren } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { submitting } from "./basics.tsx";
+import { TextField } from "./text-field.tsx";
 
 interface ConfirmProps {
   readonly label: string;
@@ -46,15 +47,7 @@ function Dialog(props: ConfirmProps & { readonly onClose: () => void }) {
         <h2 id={id}>{question}</h2>
         <p>{children}</p>
         {phrase !== undefined && (
-          <label class="field stacked">
-            <span>Type {phrase} to confirm</span>
-            <input
-              type="text"
-              autocomplete="off"
-              value={typed}
-              onInput={(event) => setTyped(event.currentTarget.value)}
-            />
-          </label>
+          <TextField label={`Type ${phrase} to confirm`} value={typed} onChange={setTyped} />
         )}
         <div class="controls buttons">
           <button type="button" onClick={() => dialog.current?.close()}>

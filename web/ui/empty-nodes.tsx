@@ -5,7 +5,7 @@ import { Notice } from "./basics.tsx";
 
 interface EmptyNodesProps {
   readonly title: string;
-  readonly groups: Cluster["empty_nodes"];
+  readonly groups: Cluster["empty_nodes"] | undefined;
   /** What splits shards, if this page has its own name for that. */
   readonly advice?: string;
 }

@@ -3,12 +3,14 @@ import { useFocus } from "../state/focus.ts";
 interface TextFieldProps {
   readonly label: string;
   readonly placeholder?: string;
+  readonly class?: "mono";
   readonly takesFocus?: boolean;
   readonly value: string;
   readonly onChange: (value: string) => void;
 }
 
-export function TextField({ label, placeholder, takesFocus = false, value, onChange }: TextFieldProps) {
+export function TextField(props: TextFieldProps) {
+  const { label, placeholder, takesFocus = false, value, onChange } = props;
   const input = useFocus<HTMLInputElement>(takesFocus);
   return (
     <label class="field stacked">
@@ -16,6 +18,7 @@ export function TextField({ label, placeholder, takesFocus = false, value, onCha
       <input
         ref={input}
         type="text"
+        class={props.class}
         autocomplete="off"
         spellcheck={false}
         placeholder={placeholder}

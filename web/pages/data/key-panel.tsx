@@ -12,6 +12,7 @@ import { useAction } from "../../state/use-action.ts";
 import { usePoll, useRefresh } from "../../state/use-poll.ts";
 import { Card, Empty, Failure, Loaded, Segments, Stats } from "../../ui/basics.tsx";
 import { ConfirmButton } from "../../ui/confirm.tsx";
+import { TextField } from "../../ui/text-field.tsx";
 import { ValueView } from "../../ui/value-view.tsx";
 import { Editor, formatNames } from "./editor.tsx";
 
@@ -25,20 +26,10 @@ interface PanelProps {
 
 export function NewKeyPanel({ kv, prefix, onWritten }: PanelProps & { readonly prefix: string }) {
   const [key, setKey] = useState(prefix);
-  const input = useFocus<HTMLInputElement>();
   return (
     <Card title="New key">
       <div class="body">
-        <label class="field stacked">
-          <span>Key</span>
-          <input
-            ref={input}
-            type="text"
-            class="mono"
-            value={key}
-            onInput={(event) => setKey(event.currentTarget.value)}
-          />
-        </label>
+        <TextField takesFocus label="Key" class="mono" value={key} onChange={setKey} />
       </div>
       <Editor kv={kv} name={key} base={null} onEnd={(isSaved) => onWritten(isSaved ? key : undefined)} />
     </Card>

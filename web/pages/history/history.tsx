@@ -10,6 +10,7 @@ import { usePoll } from "../../state/use-poll.ts";
 import { useUndo } from "../../state/use-undo.ts";
 import { Badge, Card, Select, submitting } from "../../ui/basics.tsx";
 import { type Column, Table, useCursors } from "../../ui/table.tsx";
+import { TextField } from "../../ui/text-field.tsx";
 import { CommitTime, Listing, originColumns, ScopeText, typeColumn, windowNote } from "./parts.tsx";
 import { Preview, Run } from "./undo.tsx";
 
@@ -54,18 +55,13 @@ export function HistoryView({ scope, filters }: HistoryProps) {
       ? "A standby accepts no undo. Run it on the primary."
       : whyNoUndo(draft);
   const field = (name: keyof Filters, label: string, placeholder: string) => (
-    <label class="field stacked">
-      <span>{label}</span>
-      <input
-        type="text"
-        class="mono"
-        autocomplete="off"
-        spellcheck={false}
-        placeholder={placeholder}
-        value={draft[name]}
-        onInput={(event) => edit({ ...draft, [name]: event.currentTarget.value })}
-      />
-    </label>
+    <TextField
+      label={label}
+      class="mono"
+      placeholder={placeholder}
+      value={draft[name]}
+      onChange={(text) => edit({ ...draft, [name]: text })}
+    />
   );
   return (
     <div class="history">

@@ -21,7 +21,7 @@ function gapList({ gaps }: Archive): string {
   return gaps.map((gap) => `${periodText(gap)}: ${gap.reason}`).join("\n");
 }
 
-export function Archives({ cluster: { archives = [] } }: { readonly cluster: Cluster }) {
+export function Archives({ cluster: { archives } }: { readonly cluster: Cluster }) {
   if (archives.length === 0) return null;
   return (
     <Card title="Archives">

@@ -124,7 +124,7 @@ export function NodeTable({
 
 /** Shown only if the cluster has cold nodes. */
 export function Tiers({ cluster: { tiers } }: { readonly cluster: Cluster }) {
-  if (tiers === undefined || tiers.cold.nodes === 0) return null;
+  if (tiers.cold.nodes === 0) return null;
   const items = (["hot", "warm", "cold"] as const).map((name) => {
     const { nodes, bytes: held, read_share: share } = tiers[name];
     const label =

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import type { Activity, ClusterEvent, Status } from "../../api/types.ts";
 import { archiveProblems } from "../../logic/archives.ts";
-import { conditionsOf, unhealthyOf } from "../../logic/conditions.ts";
+import { unhealthyOf } from "../../logic/conditions.ts";
 import { eventsKept, groupEvents } from "../../logic/events.ts";
 import { count, duration, names, time } from "../../logic/format.ts";
 import { scrubProblems, scrubText } from "../../logic/scrub.ts";
@@ -115,14 +115,14 @@ function VerdictText({ verdict, noticedMs }: { readonly verdict: Verdict; readon
 function Counts({ status: { cluster, nodes } }: { readonly status: Status }) {
   const members = nodes.filter(({ membership }) => membership !== "decommissioned");
   const up = members.filter(({ liveness }) => liveness === "up").length;
-  const { user } = conditionsOf(cluster);
+  const { user } = cluster.shard_conditions;
   return (
     <Stats
       items={[
         ["Nodes up", `${up} / ${members.length}`],
         ["Healthy shards", `${count(user.total - unhealthyOf(user))} / ${count(user.total)}`],
         ...survivalStats(cluster),
-        ...(cluster.scrub === undefined ? [] : [["Scrubbed", scrubText(cluster.scrub)] as const]),
+        ["Scrubbed", scrubText(cluster.scrub)],
         ["Placement leader", cluster.placement.leader],
       ]}
     />

@@ -113,13 +113,13 @@ function Facts({ shard, keyspace }: { readonly shard: Shard; readonly keyspace: 
   );
 }
 
-function Reasons({ why: { decisions, copysets = [], tier } }: { readonly why: Why }) {
+function Reasons({ why: { decisions, copysets, tier } }: { readonly why: Why }) {
   return (
     <div class="body">
       {copysets.length > 0 && (
         <p>
           Placement assigns it to {copysets.length === 1 ? "the copyset" : "the copysets"}{" "}
-          {copysets.map(names).join("; ")}.{tier !== undefined && ` ${capital(tier.reason)}.`}
+          {copysets.map(names).join("; ")}. {capital(tier.reason)}.
         </p>
       )}
       {decisions.length === 0 && <p class="muted">Placement has recorded no decision about this shard.</p>}

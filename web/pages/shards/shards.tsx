@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Keyspace, Status } from "../../api/types.ts";
-import { conditionsOf, unhealthyOf } from "../../logic/conditions.ts";
+import { unhealthyOf } from "../../logic/conditions.ts";
 import { count, plural } from "../../logic/format.ts";
 import { appendHistory, type HeatRow } from "../../logic/heat.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
@@ -65,7 +65,7 @@ function KeyspaceShards({ keyspace, all, status, node }: KeyspaceShardsProps) {
     () => pauseMsFor(status),
   );
   // The verdict at the top and the map are separate polls, so a change in one updates the other at once.
-  const { user, internal } = conditionsOf(status.cluster);
+  const { user, internal } = status.cluster.shard_conditions;
   const unhealthy = map.data?.shards.filter(isUnhealthy).length ?? 0;
   useRefresh(map, Math.sign(unhealthyOf(user)));
   useRefresh(cluster, Math.sign(unhealthy));
