@@ -1,6 +1,5 @@
 import { type Backend, Problem, problemOf } from "#router/http";
 import { type AdminOutcome, auditTarget, serverActor } from "#router/routing";
-import type { CompatRequest } from "./service.ts";
 
 /** Parameters of `keyspaces.create`. Omitted fields take the values used at bootstrap. */
 export interface NewKeyspace {
@@ -31,15 +30,11 @@ export function createKeyspace(
     operation: "createKeyspace",
     target,
   });
-  router.admin(
-    { operation: "keyspaces.create", parameters, ...(audit && { audit }) },
-    timeoutMs,
-    (outcome) => {
-      // A conflict means that the keyspace exists: another node may have created it concurrently.
-      if (outcome.kind === "ok" || outcome.code === "conflict") done();
-      else done(outcome);
-    },
-  );
+  router.admin({ operation: "keyspaces.create", parameters, audit }, timeoutMs, (outcome) => {
+    // A conflict means that the keyspace exists: another node may have created it concurrently.
+    if (outcome.kind === "ok" || outcome.code === "conflict") done();
+    else done(outcome);
+  });
 }
 
 /**
@@ -61,22 +56,4 @@ export async function ensureKeyspace(
 
 export function isMissingKeyspace(error: unknown): boolean {
   return error instanceof Problem && error.code === "no_such_keyspace";
-}
-
-/**
- * Runs `write`. If the keyspace is missing, creates it and retries once.
- * @throws Problem
- */
-export async function writeCreatingKeyspace<Result>(
-  { backend, calls }: CompatRequest,
-  keyspace: NewKeyspace,
-  write: () => Promise<Result>,
-): Promise<Result> {
-  try {
-    return await write();
-  } catch (error) {
-    if (!isMissingKeyspace(error)) throw error;
-    await ensureKeyspace(backend, keyspace, calls.leftMs);
-    return await write();
-  }
 }

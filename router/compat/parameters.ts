@@ -37,10 +37,8 @@ export class Parameters {
   text(name: string): string | undefined {
     const raw = this.#raw.get(name);
     if (raw === undefined) return undefined;
-    return decodeText(raw, true) ?? fail(name, "must be percent-encoded UTF-8");
+    const text = decodeText(raw, true);
+    if (text !== undefined) return text;
+    throw badParameter(name, "must be percent-encoded UTF-8");
   }
-}
-
-function fail(name: string, why: string): never {
-  throw badParameter(name, why);
 }

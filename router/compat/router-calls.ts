@@ -11,6 +11,7 @@ import {
 import {
   executeOps,
   type Failure,
+  isFailure,
   type LeaseApi,
   type OpOutcome,
   type RangeDeleteIntent,
@@ -29,11 +30,6 @@ import { type Clock, plural } from "#runtime";
 type WithoutTimeout<Intent> = Omit<Intent, "timeoutMs">;
 export type Succeeded<Outcome> = Exclude<Outcome, Failure>;
 
-type CallingExchange = Pick<
-  ServerExchange,
-  "timeoutMs" | "keepEndedCall" | "hasClientEnded" | "isRebuild" | "beginWait"
->;
-
 type LeaseMethod = "grant" | "renew" | "revoke" | "find" | "list";
 type IntentOf<Method extends LeaseMethod> = Parameters<LeaseApi[Method]>[0];
 type OutcomeOf<Method extends LeaseMethod> = Parameters<Parameters<LeaseApi[Method]>[1]>[0];
@@ -51,14 +47,14 @@ export class RouterCalls {
   readonly #leases: LeaseMethods;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  readonly #exchange: CallingExchange;
+  readonly #exchange: ServerExchange;
   /** The fields that every write of the request carries. */
   readonly #author: { readonly attribution: Attribution | undefined; readonly isRebuild: boolean };
   #deadlineMs: number;
 
   constructor(
     { router, services, cache, name, clock }: Backend,
-    exchange: CallingExchange,
+    exchange: ServerExchange,
     attribution: Attribution | undefined,
   ) {
     this.#author = { attribution, isRebuild: exchange.isRebuild };
@@ -135,25 +131,17 @@ export class RouterCalls {
   }
 
   /**
-   * Deletes a range and counts its keys.
+   * Deletes a range, and counts its keys in the request's audit record.
    * @throws Problem, also if keys remain at the deadline
    */
-  async deleteRange(
-    intent: WithoutTimeout<RangeDeleteIntent>,
-    onDeleted: (done: { count: number; action: string | undefined }) => void,
-  ): Promise<number> {
+  async deleteRange(intent: WithoutTimeout<RangeDeleteIntent>): Promise<number> {
     const { deleted, rest, action } = await this.#call<RangeDeleteOutcome>((done) =>
       this.#router.deleteRange({ ...intent, ...this.#author, ...this.#common }, done),
     );
-    onDeleted({ count: deleted, action });
+    this.#exchange.audit?.note({ count: deleted, action });
     if (rest === undefined) return deleted;
-    throw problemOf(
-      {
-        ...outOfTime,
-        detail: `deleted ${plural(deleted, "key")} before the timeout; retry to delete the rest`,
-      },
-      "",
-    );
+    const detail = `deleted ${plural(deleted, "key")} before the timeout; retry to delete the rest`;
+    throw new Problem("timeout", detail, { outcome: "unknown" });
   }
 
   async #call<Outcome extends { readonly kind: string }>(
@@ -168,10 +156,4 @@ export class RouterCalls {
     if (!isFailure(outcome)) return outcome as Succeeded<Outcome>;
     throw problemOf(outcome, servedHead(outcome, this.nodeName));
   }
-}
-
-const outOfTime = { kind: "failed", code: "timeout", outcome: "unknown", attempts: 1 } as const;
-
-function isFailure(outcome: { readonly kind: string }): outcome is Failure {
-  return outcome.kind === "failed";
 }

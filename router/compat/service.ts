@@ -15,7 +15,7 @@ import {
   type ServerExchange,
   type Service,
 } from "#router/http";
-import type { AuditFields, KeyRange, OpOutcome, ReadOutcome } from "#router/routing";
+import type { AuditFields, OpOutcome, ReadOutcome } from "#router/routing";
 import { Parameters } from "./parameters.ts";
 import { RouterCalls, type Succeeded } from "./router-calls.ts";
 
@@ -88,14 +88,6 @@ export class CompatRequest {
     this.exchange.audit = audit;
     check();
     await new Promise<void>((resolve) => audit.holds(resolve) || resolve());
-  }
-
-  /**
-   * Deletes a range, and counts its keys for `auditRangeDelete`.
-   * @throws Problem
-   */
-  deleteRange(keyspace: string, range: KeyRange): Promise<number> {
-    return this.calls.deleteRange({ keyspace, range }, (note) => this.exchange.audit?.note(note));
   }
 
   /**

@@ -47,8 +47,7 @@ export function prefixSelection(prefix: Uint8Array, keysOnly = false): Selection
 /**
  * Reads all selections as they were at one instant, so that no result shows a part of a transaction (R73).
  * That costs nothing more if the shard did not change between the first page and the last. Otherwise the
- * selections are read again in a snapshot, which no writer can invalidate. A cluster without snapshots
- * returns the pages as they are.
+ * selections are read again in a snapshot, which no writer can invalidate.
  * @throws Problem
  */
 export async function readAtOneInstant(

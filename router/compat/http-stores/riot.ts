@@ -14,7 +14,7 @@ import {
   servedHead,
   textIn,
 } from "#router/http";
-import { isMissingKeyspace, writeCreatingKeyspace } from "../keyspaces.ts";
+import { ensureKeyspace, isMissingKeyspace } from "../keyspaces.ts";
 import type { CompatRequest, CompatRoute } from "../service.ts";
 
 /** `/riot?key=a`: raw values in the keyspace `default`. */
@@ -52,7 +52,11 @@ export const riotBuckets: CompatRoute = {
     const key = markerOf(name);
     const marker: TxnOp = { kind: "put", key, value: noBytes, contentType: "text/plain" };
     request.check(keyspace, marker);
-    await writeCreatingKeyspace(request, { name: keyspace }, () => request.calls.write(keyspace, marker));
+    const write = (): Promise<unknown> => request.calls.write(keyspace, marker);
+    if ((await inBuckets(write)) === undefined) {
+      await ensureKeyspace(request.backend, { name: keyspace }, request.calls.leftMs);
+      await write();
+    }
     request.exchange.json(200, "", { ret: 0 });
   },
 };
@@ -78,7 +82,7 @@ export const riotBucket: CompatRoute = {
       // Deleting the marker first blocks further writes to the bucket. If keys remain, the client can repeat
       // the request.
       const outcome = await request.calls.write(keyspace, marker);
-      const keys = await request.deleteRange(keyspace, range);
+      const keys = await request.calls.deleteRange({ keyspace, range });
       return keys > 0 || (outcome.kind === "deleted" && outcome.deleted) ? {} : undefined;
     });
     respond(request, deleted);

@@ -2,7 +2,7 @@ import { hasSecretForm, latin1Of } from "#proto";
 import { Problem } from "#router/http";
 import type { Clock } from "#runtime";
 import type { ClientState } from "./client-state.ts";
-import { type Arguments, type CommandSpec, noKeys, noValue } from "./command.ts";
+import { type Arguments, type CommandSpec, nameOf, noKeys, noValue } from "./command.ts";
 import { databasesCount } from "./databases.ts";
 import { checkPatternBytes, readGlob } from "./glob.ts";
 import { bulk, ok, type Reply, ReplyError, syntaxError } from "./reply.ts";
@@ -60,7 +60,7 @@ export const clientCommands: Readonly<Record<string, ClientCommand>> = {
   CONFIG: { ...plain(-2, config), subcommands: { GET: -3 } },
   // Functions are not supported, so there is nothing to flush.
   FUNCTION: { ...plain(-2, () => ok), subcommands: { FLUSH: -2 } },
-  INFO: plain(-1, ([, ...sections], context) => bulk(info(sections.map(nameIn), context))),
+  INFO: plain(-1, ([, ...sections], context) => bulk(info(sections.map(nameOf), context))),
   TIME: timeCommand,
 };
 
@@ -72,10 +72,6 @@ function plain(arity: number, reply: ClientCommand["reply"]): ClientCommand {
   return { arity, flags: ["fast", "loading", "stale"], keys: noKeys, reply };
 }
 
-function nameIn(argument: Uint8Array | undefined): string {
-  return argument === undefined ? "" : latin1Of(argument).toUpperCase();
-}
-
 /**
  * Checks the number of arguments, and the subcommand if the command has any.
  * @throws ReplyError
@@ -84,10 +80,10 @@ export function checkArity(name: string, { arity, subcommands }: CommandSpec, ar
   if (!hasArity(args, arity)) throw wrongArity(name.toLowerCase());
   const word = args[1]?.subarray(0, 128);
   if (subcommands === undefined || word === undefined) return;
-  const ownArity = subcommands[nameIn(word)];
+  const ownArity = subcommands[nameOf(word)];
   if (ownArity === undefined)
     throw new ReplyError(`ERR unknown subcommand '${latin1Of(word)}'. Try ${name} HELP.`);
-  if (!hasArity(args, ownArity)) throw wrongArity(`${name}|${nameIn(word)}`.toLowerCase());
+  if (!hasArity(args, ownArity)) throw wrongArity(`${name}|${nameOf(word)}`.toLowerCase());
 }
 
 function hasArity({ length }: Arguments, arity: number): boolean {
@@ -127,7 +123,7 @@ function hello([, version, ...options]: Arguments, context: ClientContext): Repl
   let name: Uint8Array | undefined;
   for (let i = 0; i < options.length; i++) {
     const word = options[i] ?? noValue;
-    const option = nameIn(word);
+    const option = nameOf(word);
     if (option === "AUTH" && i + 2 < options.length) {
       auth(options.slice(i, i + 3), context);
       i += 2;
@@ -164,7 +160,7 @@ function readName(name: Uint8Array): string {
 }
 
 function clientInfo([, subcommand, first]: Arguments, { client }: ClientContext): Reply {
-  switch (nameIn(subcommand)) {
+  switch (nameOf(subcommand)) {
     case "ID":
       return client.id;
     case "GETNAME":
@@ -188,7 +184,7 @@ function commandInfo([, subcommand, ...names]: Arguments, { commands }: ClientCo
     if (spec === undefined) return null;
     return [bulk(name.toLowerCase()), spec.arity, spec.flags, ...spec.keys, [], [], [], []];
   };
-  switch (nameIn(subcommand)) {
+  switch (nameOf(subcommand)) {
     case "":
       return all.map(describe);
     case "COUNT":
@@ -196,7 +192,7 @@ function commandInfo([, subcommand, ...names]: Arguments, { commands }: ClientCo
     case "LIST":
       return all.map((name) => bulk(name.toLowerCase()));
     case "INFO":
-      return (names.length === 0 ? all : names.map(nameIn)).map(describe);
+      return (names.length === 0 ? all : names.map(nameOf)).map(describe);
     default:
       // `DOCS`: there are none.
       return new Map();

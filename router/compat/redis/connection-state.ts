@@ -371,23 +371,13 @@ export class RedisConnectionState {
   }
 
   #serveDatabase(name: string, args: Arguments, { respond, reserve }: Responder): void {
-    const { router, services, cursors, random, clock } = this.#options;
-    const permissions = this.#permissions();
-    const { database } = this.#client;
-    const isClosed = (): boolean => this.#socket.destroyed;
-    const freshness = this.#freshness;
-    const address = this.#socket.remoteAddress;
     const context = {
-      router,
-      services,
-      cursors,
-      random,
-      clock,
-      database,
-      address,
-      permissions,
-      freshness,
-      isClosed,
+      ...this.#options,
+      database: this.#client.database,
+      address: this.#socket.remoteAddress,
+      permissions: this.#permissions(),
+      freshness: this.#freshness,
+      isClosed: () => this.#socket.destroyed,
       reserve,
     };
     this.#isExclusive = true;

@@ -10,11 +10,11 @@ import {
   type TokenRule,
   type TokenSources,
 } from "#router/http";
-import type { Cancel, Clock, Logger, Random } from "#runtime";
+import type { Cancel, Clock, Logger } from "#runtime";
 import { Connection } from "./connection.ts";
 import type { ConnectionOptions } from "./connection-state.ts";
 import { Cursors } from "./cursors.ts";
-import { type DatabaseRouter, type DatabaseServices, Databases } from "./databases.ts";
+import { Databases } from "./databases.ts";
 import type { ScriptRunner } from "./scripts/batch.ts";
 import { Scripts } from "./scripts/scripts.ts";
 
@@ -23,24 +23,15 @@ const closeGraceMs = 2_000;
 /** Clients recognize this error by its text. */
 const tooManyClients = "-ERR max number of clients reached\r\n";
 
-export interface RedisServerOptions extends TokenSources {
-  readonly router: DatabaseRouter;
-  readonly services: DatabaseServices;
-  readonly random: Random;
-  readonly clock: Clock;
+export interface RedisServerOptions
+  extends TokenSources,
+    Omit<ConnectionOptions, "tokens" | "databases" | "cursors" | "scripts"> {
   readonly logger: Logger;
-  /** Kvorum's version. */
-  readonly version: string;
   /** If absent, connections are not encrypted. */
   readonly tls?: TlsIdentity;
-  /** Called on every use, because these settings change at run time. */
-  readonly limits: ConnectionOptions["limits"];
   readonly clusterVersion: () => number;
-  /** Accounts for the memory held for clients, shared by all listeners. */
-  readonly unread: ConnectionOptions["unread"];
   /** The connection limit that all listeners share. If absent, only each port's own limit applies. */
   readonly connections?: ConnectionLimit;
-  readonly slowLog?: ConnectionOptions["slowLog"];
   /** Absent if scripts are turned off. The server closes it. */
   readonly scriptRunner?: ScriptRunner | undefined;
 }
@@ -59,7 +50,7 @@ export class RedisServer {
 
   /** @throws Error if the certificate or key is invalid, or they do not match */
   constructor(options: RedisServerOptions) {
-    const { router, services, random, clock, logger, version, clusterVersion, tls, limits, unread } = options;
+    const { router, services, random, clock, logger, tls } = options;
     this.#clock = clock;
     this.#logger = logger;
     this.#tokens = new Authenticator(options);
@@ -71,20 +62,11 @@ export class RedisServer {
     const databases = new Databases(router, services);
     const { reservations, cachePeers } = services;
     const shared: ConnectionOptions = {
-      router,
-      services,
-      random,
-      clock,
-      version,
+      ...options,
       tokens: this.#tokens,
-      limits,
       databases,
-      scripts:
-        runner &&
-        new Scripts({ runner, databases, reservations, cachePeers, clock, random, limits, clusterVersion }),
+      scripts: runner && new Scripts({ ...options, runner, databases, reservations, cachePeers }),
       cursors: new Cursors(random, cachePeers),
-      unread,
-      slowLog: options.slowLog,
     };
     const connections = this.#connections;
     const sockets = this.#sockets;

@@ -1,7 +1,7 @@
 import { latin1Of, type TxnCompare, txnOpsMax } from "#proto";
 import type { Arguments, KeyWork, OpResult } from "./command.ts";
 import { ok, type Reply, ReplyError } from "./reply.ts";
-import type { Step } from "./scripts/batch.ts";
+import { bytesOfText, type Step } from "./scripts/batch.ts";
 
 /** Memory limit of one transaction. */
 const bytesMax = 4 * 1024 * 1024;
@@ -40,7 +40,7 @@ export class Transaction {
 
   /** The watched keys and the keys of all queued commands. */
   get keys(): readonly Uint8Array[] {
-    const watched = [...this.#watched.keys()].map(keyOf);
+    const watched = [...this.#watched.keys()].map(bytesOfText);
     return [...watched, ...this.works.flatMap(({ ops }) => ops.map(({ key }) => key))];
   }
 
@@ -86,7 +86,8 @@ export class Transaction {
       for (const [i, outcome] of outcomes.entries()) {
         const name = names[i] ?? "";
         const entry = entries.get(name);
-        if (entry !== undefined) entry.condition ??= conditionOf(keyOf(name), outcome);
+        if (entry !== undefined && outcome.kind === "touched")
+          entry.condition ??= { kind: "unmodified", key: bytesOfText(name), revision: outcome.revision };
       }
       return ok;
     };
@@ -122,15 +123,6 @@ export class Transaction {
   }
 }
 
-function keyOf(name: string): Uint8Array {
-  return Buffer.from(name, "latin1");
-}
-
 function bytesOf(names: readonly string[]): number {
   return names.reduce((sum, { length }) => sum + length, 0);
-}
-
-function conditionOf(key: Uint8Array, outcome: OpResult): TxnCompare {
-  if (outcome.kind === "touched") return { kind: "unmodified", key, revision: outcome.revision };
-  return { kind: "revision", key, revision: outcome.kind === "found" ? outcome.stored.revision : 0 };
 }
