@@ -18,13 +18,13 @@ import { serveReservation } from "./handlers/coordination/reservations.ts";
 import { nodeNames } from "./handlers/failures.ts";
 import { serveHistory } from "./handlers/history/history.ts";
 import { serveUndo } from "./handlers/history/undo.ts";
-import { BatchHandler } from "./handlers/keys/batch.ts";
+import { serveBatch } from "./handlers/keys/batch.ts";
 import { KeyHandlers } from "./handlers/keys/key.ts";
-import { type InnerHandlers, MultiplexHandler, type MultiplexOptions } from "./handlers/keys/multiplex.ts";
-import { TransactionHandler } from "./handlers/keys/transaction.ts";
+import { type InnerHandlers, type MultiplexOptions, serveMultiplex } from "./handlers/keys/multiplex.ts";
+import { serveTransaction } from "./handlers/keys/transaction.ts";
 import { DashboardHandlers, type DashboardOptions } from "./handlers/pages/dashboard.ts";
 import { type HttpGauges, Pages, type PagesOptions } from "./handlers/pages/pages.ts";
-import { BackupHandler } from "./handlers/ranges/backup.ts";
+import { serveBackup } from "./handlers/ranges/backup.ts";
 import { serveCount } from "./handlers/ranges/count.ts";
 import { ScanHandler } from "./handlers/ranges/scan.ts";
 import { SnapshotHandlers } from "./handlers/ranges/snapshots.ts";
@@ -36,7 +36,7 @@ import { schemaRef } from "./request/validation.ts";
 import { addRoute, type Endpoint, exchangeOf } from "./server/add-route.ts";
 import type { ChunkedResponse, Exchange } from "./server/exchange.ts";
 import type { Handler } from "./server/server-exchange.ts";
-import type { Backend, Service } from "./server/service.ts";
+import type { Service } from "./server/service.ts";
 
 /**
  * A handler that also runs on the fast path.
@@ -54,43 +54,35 @@ export class ApiService implements Service {
 
   /** @param compat - a compatibility API that shares the port */
   constructor(
-    options: Backend &
-      PagesOptions &
-      DashboardOptions &
-      Pick<WatchOptions, "watchesMax"> &
-      Pick<AdminOptions, "authenticator" | "random">,
+    options: PagesOptions & DashboardOptions & WatchOptions & Omit<AdminOptions, "nodeName">,
     counts: Omit<HttpGauges, "streams">,
     compat: Service | undefined,
     multiplexing: MultiplexOptions,
   ) {
-    const { router, services, cache, name, limits, clock, random, authenticator } = options;
-    const nodeName = nodeNames(name, cache);
-    const keys = new KeyHandlers({ router, clock, nodeName });
-    this.#admin = new AdminHandlers({ router, nodeName, random, authenticator, clock });
-    this.#watch = new WatchHandler({ router, ownName: name, clock, watchesMax: options.watchesMax });
-    this.#scan = new ScanHandler({ router, clock, nodeName });
+    const { services, cache, name, clock } = options;
+    const context = { ...options, nodeName: nodeNames(name, cache) };
+    const keys = new KeyHandlers(context);
+    this.#admin = new AdminHandlers(context);
+    this.#watch = new WatchHandler(context);
+    this.#scan = new ScanHandler(context);
     this.#compat = compat;
-    const batch = new BatchHandler({ router, cache, nodeName, clock, limits });
-    const transaction = new TransactionHandler({ router, services, nodeName, limits });
-    const backup = new BackupHandler({ router, cache, clock, nodeName });
-    const snapshots = new SnapshotHandlers({ router, cache, nodeName });
-    const standby = new StandbyHandlers({ router, services, nodeName, limits });
+    const snapshots = new SnapshotHandlers(context);
+    const standby = new StandbyHandlers(context);
     const leases = new LeaseHandlers(services.leases);
     const pages = new Pages(options, { ...counts, streams: () => this.#admin.streams + this.#watch.count });
     const dashboard = new DashboardHandlers(options);
     const inner: InnerHandlers = {
       key: (exchange, body) => keys.serve(exchange, body),
       scan: (exchange) => this.#scan.serve(exchange),
-      txn: (exchange, body) => transaction.serve(exchange, body),
+      txn: (exchange, body) => serveTransaction(exchange, body, context),
       leases: (exchange, body) => leases.serveAll(exchange, body),
       lease: (exchange) => leases.serveOne(exchange),
     };
-    const multiplex = new MultiplexHandler(multiplexing, inner);
     this.#directHandlers = {
       ...inner,
-      count: (exchange) => serveCount(exchange, { router, clock, nodeName }),
-      batch: (exchange, body) => batch.serve(exchange, body),
-      multiplex: (exchange, body) => multiplex.serve(exchange, body),
+      count: (exchange) => serveCount(exchange, context),
+      batch: (exchange, body) => serveBatch(exchange, body, context),
+      multiplex: (exchange, body) => serveMultiplex(exchange, body, multiplexing, inner),
       leaseRenewal: (exchange) => leases.renew(exchange),
       routes: (exchange) => serveRouteTable(exchange, cache),
       readyz: (exchange) => pages.readyz(exchange),
@@ -100,9 +92,9 @@ export class ApiService implements Service {
       reservations: (exchange, body) => serveReservation(exchange, body, options),
       addresses: (exchange) => serveAddresses(exchange, cache),
       watch: (exchange) => this.#watch.serve(exchange, new ResponseOutput(exchange, clock)),
-      history: (exchange) => serveHistory(exchange, { router, nodeName }),
+      history: (exchange) => serveHistory(exchange, context),
       undo: (exchange) => serveUndo(exchange, services),
-      backup: (exchange) => backup.serve(exchange),
+      backup: (exchange) => serveBackup(exchange, context),
       snapshots: (exchange, body) => snapshots.open(exchange, body),
       allSnapshots: (exchange) => snapshots.list(exchange),
       listedSnapshot: (exchange) => snapshots.remove(exchange),
@@ -114,7 +106,7 @@ export class ApiService implements Service {
       standbyContact: (exchange, body) => standby.contact(exchange, body),
       promotion: (exchange, body) => standby.promote(exchange, body),
       revisionFloor: (exchange, body) => standby.floor(exchange, body),
-      audit: (exchange) => serveAudit(exchange, options, nodeName),
+      audit: (exchange) => serveAudit(exchange, context),
       start: (exchange) => dashboard.start(exchange),
       dashboardFile: (exchange) => dashboard.file(exchange),
       access: (exchange) => dashboard.access(exchange),

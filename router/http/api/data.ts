@@ -73,7 +73,6 @@ export const dataResources = {
       id: "getAddresses",
       summary: "Get the advertised address of each node, so that a client can follow the cluster",
       responses: { 200: "Addresses" },
-      codes: ["blocked"],
     },
   },
   multiplex: {

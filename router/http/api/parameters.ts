@@ -169,7 +169,7 @@ export const queryKinds = {
   session: {
     kind: "boolean",
     description:
-      "Must be `true` with a Kvorum-Session header, so that a server that ignores the header rejects the write",
+      "Must be `true` with a Kvorum-Session header, so that the write is rejected if a proxy drops the header",
   },
   shard: {
     kind: "integer",
@@ -336,9 +336,9 @@ export const responseHeaders = {
   "Kvorum-Saturated":
     "`true` if the request had Kvorum-Routed and the node has no CPU time left. Reads should then also go to the shard's other voters",
   "Kvorum-Served-By": "The nodes that served the request; the list is truncated to 512 bytes",
-  "Kvorum-Multiplex": "`true` on a page of a scan if the node also accepts scans in `/v1/multiplex`",
+  "Kvorum-Multiplex": "`true` on a page of a scan: the node also accepts scans in `/v1/multiplex`",
   "Kvorum-Sessions":
-    "`true` if the write had an Idempotency-Key and the cluster accepts Kvorum-Session; `all` if it had that header and the cluster accepts its suffix `.all`",
+    "Offers Kvorum-Session with `true` if the write had an Idempotency-Key, and its suffix `.all` with `all` if the write had that header without it",
   "Kvorum-Shard": "The shards that served the request; the list is truncated to 512 bytes",
   "Kvorum-Shard-Count": "The number of shards that served the request, if Kvorum-Shard is truncated",
   "Kvorum-Staleness-Ms": "An upper bound on the staleness of a stale read, in milliseconds",

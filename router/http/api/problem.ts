@@ -21,14 +21,14 @@ export class Problem extends Error {
 
 export interface ProblemMore {
   /** The outcome of a failed write. Default: `not_applied`, as for every request that this layer rejects. */
-  readonly outcome?: Outcome;
-  readonly retryAfterMs?: number;
+  readonly outcome?: Outcome | undefined;
+  readonly retryAfterMs?: number | undefined;
   /** For `too_busy`: the mechanism that rejected the request. */
-  readonly rejectedBy?: OverloadMechanism;
+  readonly rejectedBy?: OverloadMechanism | undefined;
   /** Additional header lines, each ending in CRLF. */
   readonly head?: string;
   /** Additional fields of the body. */
-  readonly fields?: Readonly<Record<string, unknown>>;
+  readonly fields?: Readonly<Record<string, unknown>> | undefined;
   /** Closes the connection after the response, without reading further requests. */
   readonly close?: boolean;
 }

@@ -7,7 +7,7 @@ import {
   parseTokenLines,
   prefixEnd,
 } from "#proto";
-import type { Principal } from "#router/routing";
+import type { KeyRange, Principal } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 
 export type { AccessLevel, Principal };
@@ -134,18 +134,22 @@ export function authoriseLevel(permissions: Permissions, wanted: AccessLevel): v
  * Like `authorise`, for all keys in [`start`, `end`). An empty `end` is unbounded.
  * @throws Problem forbidden
  */
-export function authoriseRange(
+export function authoriseRange(permissions: Permissions, wanted: AccessLevel, range: KeyRange): void {
+  authorise(permissions, wanted, range.start);
+  if (allowsRange(permissions, wanted, range)) return;
+  throw denial(permissions, "the token is restricted to a key prefix, and the range extends beyond it");
+}
+
+/** Whether `authoriseRange` would pass. */
+export function allowsRange(
   permissions: Permissions,
   wanted: AccessLevel,
-  { start, end }: { readonly start: Uint8Array; readonly end: Uint8Array },
-): void {
-  authorise(permissions, wanted, start);
-  for (const scope of scopesFor(permissions, wanted)) {
+  { start, end }: KeyRange,
+): boolean {
+  return scopesFor(permissions, wanted).some((scope) => {
     const last = scope.prefix && prefixEnd(scope.prefix);
-    if (covers(scope, start) && (last === undefined || (end.length > 0 && compareBytes(end, last) <= 0)))
-      return;
-  }
-  throw denial(permissions, "the token is restricted to a key prefix, and the range extends beyond it");
+    return covers(scope, start) && (last === undefined || (end.length > 0 && compareBytes(end, last) <= 0));
+  });
 }
 
 /** The error for a missing permission. It is retryable if the permission may have been added since (R100). */

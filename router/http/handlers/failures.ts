@@ -90,11 +90,5 @@ export function problemOf(failure: Failure, head: string): Problem {
     ...(unavailableShard === undefined ? {} : { unavailable_shard: unavailableShard }),
     ...(failure.deletedAtLeast === undefined ? {} : { deleted_at_least: failure.deletedAtLeast }),
   };
-  return new Problem(code, detail, {
-    head,
-    fields,
-    ...(outcome === undefined ? {} : { outcome }),
-    ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
-    ...(rejectedBy === undefined ? {} : { rejectedBy }),
-  });
+  return new Problem(code, detail, { head, fields, outcome, retryAfterMs, rejectedBy });
 }

@@ -19,6 +19,7 @@ export function requireType({ headers }: Exchange, ...offered: readonly string[]
  */
 export function negotiate(accept: string | undefined, offered: readonly string[]): string | undefined {
   if (accept === undefined || accept === "*/*") return offered[0];
+  if (offered.includes(accept)) return accept;
   // No offered type has parameters, so `application/json; charset=utf-8` would match none.
   const withoutParameters = accept.replace(/;(?!\s*q=)[^;,]*/gi, "");
   return new Negotiator({ headers: { accept: withoutParameters } }).mediaType([...offered]);

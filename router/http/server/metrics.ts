@@ -1,5 +1,4 @@
 import { AggregatorRegistry } from "prom-client";
-import type { LeaseApi, ReservationApi, RouteCache, Router, Services, StandbyApi } from "#router/routing";
 import { caughtExceptions } from "#runtime";
 import {
   commonMetrics,
@@ -175,65 +174,5 @@ function processValues(): MetricValues {
     kvorum_process_external_memory_bytes: external,
     kvorum_process_nodejs_info: { [process.versions.node]: 1 },
     kvorum_process_uptime_seconds: process.uptime(),
-  };
-}
-
-export function routerValues(
-  { stats, inFlight, inFlightBytes }: Pick<Router, "stats" | "inFlight" | "inFlightBytes">,
-  {
-    accounts,
-    leases,
-    reservations,
-    standby,
-  }: Pick<Services, "accounts"> & {
-    readonly leases: LeaseApi;
-    readonly reservations: ReservationApi;
-    readonly standby: StandbyApi;
-  },
-  cache: Pick<RouteCache, "stats">,
-): MetricValues {
-  return {
-    kvorum_reservations_total: reservations.stats,
-    kvorum_leases_granted_total: leases.stats.granted,
-    kvorum_leases_renewed_total: leases.stats.renewed,
-    kvorum_leases_revoked_total: leases.stats.revoked,
-    kvorum_leases_cleanup_requests: leases.pendingCleanups,
-    kvorum_standby_lag_seconds: standby.gauges.lagMs / 1000,
-    kvorum_router_writes_total: stats.writes,
-    kvorum_router_reads_total: stats.reads,
-    kvorum_router_scans_total: stats.scans,
-    kvorum_router_admin_total: stats.admin,
-    kvorum_router_watches_total: stats.watches,
-    kvorum_router_attempts_total: stats.attempts,
-    kvorum_router_hedges_total: stats.hedges,
-    kvorum_router_scouts_total: stats.scouts,
-    kvorum_router_relayed_total: stats.relayed,
-    kvorum_router_redirects_total: stats.redirects,
-    kvorum_router_epoch_mismatches_total: stats.epochMismatches,
-    kvorum_router_deadlines_renewed_total: stats.deadlinesRenewed,
-    kvorum_router_stale_fallbacks_total: stats.staleFallbacks,
-    kvorum_router_rate_limited_total: Object.fromEntries(
-      [...accounts.all()].flatMap(({ name, limiter, usage }) => (limiter ? [[name, usage.throttled]] : [])),
-    ),
-    kvorum_share_window_requests: accounts.sharing?.window ?? 0,
-    kvorum_share_held_total: accounts.sharing?.stats.held ?? 0,
-    kvorum_share_rejected_total: accounts.sharing?.stats.rejected ?? 0,
-    kvorum_router_too_busy_total: stats.tooBusy,
-    kvorum_router_unavailable_total: stats.unavailable,
-    kvorum_router_timeouts_total: stats.timeouts,
-    kvorum_router_unknown_outcomes_total: stats.unknownOutcomes,
-    kvorum_router_cross_shard_transactions_total: stats.crossShardTxns,
-    kvorum_router_transaction_conflicts_total: stats.txnConflicts,
-    kvorum_router_contention_total: stats.contention,
-    kvorum_router_malformed_total: stats.malformed,
-    kvorum_router_inflight_requests: inFlight,
-    kvorum_router_inflight_bytes: inFlightBytes,
-    kvorum_routes_fetches_total: cache.stats.fetches,
-    kvorum_routes_fetch_failures_total: cache.stats.fetchFailures,
-    kvorum_routes_tables_applied_total: cache.stats.tablesApplied,
-    kvorum_routes_deltas_applied_total: cache.stats.deltasApplied,
-    kvorum_routes_gaps_total: cache.stats.gaps,
-    kvorum_routes_malformed_total: cache.stats.malformed,
-    kvorum_routes_healed_total: cache.stats.healed,
   };
 }

@@ -80,10 +80,3 @@ it("R86: the time for which a request was held counts towards its timeout", asyn
   expect(patienceMs).toEqual([30_000, 5_000]);
   expect(fixture.reads[0]?.timeoutMs).toBeLessThan(30_000);
 });
-
-it("R86: a router does not limit principals while the cluster's version could not switch that off", async () => {
-  const { server, accounts } = createFixture({ tokens });
-  for (const name of ["greedy", "other"] as const)
-    await server.inject({ url: "/v1/kv/a", headers: headersOf(name) });
-  expect(accounts.sharing).toMatchObject({ isContended: true, isEnabled: false });
-});

@@ -22,10 +22,10 @@ import type { TlsIdentity } from "./tls.ts";
 import { UnreadResponses } from "./unread.ts";
 
 export interface HttpServerOptions
-  extends Backend,
-    Omit<GateRules, "cache">,
-    Pick<WatchOptions, "watchesMax">,
-    Omit<PagesOptions & DashboardOptions, keyof Backend | "pads"> {
+  extends Omit<GateRules, "cache">,
+    Omit<PagesOptions, "pads">,
+    DashboardOptions,
+    WatchOptions {
   /** The connection limit that all listeners share. If absent, only each port's own limit applies. */
   readonly connections?: ConnectionLimit;
   readonly slowLog?: SlowLog;

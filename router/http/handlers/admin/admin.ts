@@ -1,7 +1,7 @@
 import { type Backoff, backoffMs } from "#client/shared";
 import { type AdminRequest, type ApiType, type NodeId, noBytes } from "#proto";
-import type { AdminOutcome, Router } from "#router/routing";
-import { type Clock, Places } from "#runtime";
+import type { AdminOutcome } from "#router/routing";
+import { Places } from "#runtime";
 import type { Operation } from "../../api/operation.ts";
 import type { QueryName } from "../../api/parameters.ts";
 import { Problem } from "../../api/problem.ts";
@@ -16,6 +16,7 @@ import type { Query } from "../../request/query.ts";
 import type { Target } from "../../request/target.ts";
 import { type Exchange, fieldValue } from "../../server/exchange.ts";
 import type { ServerExchange } from "../../server/server-exchange.ts";
+import type { HandlerContext } from "../context.ts";
 import { EventStreams } from "./event-streams.ts";
 import { sendTokenRequest, type TokenRequestOptions } from "./tokens.ts";
 
@@ -25,12 +26,7 @@ const streamsMax = 256;
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
-export interface AdminOptions extends TokenRequestOptions {
-  readonly router: Pick<Router, "admin">;
-  readonly clock: Clock;
-  /** Returns this node's name for undefined, that is, if no other node responded. */
-  readonly nodeName: (node: NodeId | undefined) => string;
-}
+export type AdminOptions = HandlerContext & TokenRequestOptions;
 
 /** The admin API. Decodes each request, forwards it to the placement leader, and returns the result. */
 export class AdminHandlers {
@@ -158,15 +154,10 @@ export class AdminHandlers {
       exchange.json(outcome.status, head, outcome.body);
       return;
     }
-    const { code, detail, extra, outcome: writeOutcome } = outcome;
-    exchange.fail(
-      new Problem(code, detail, {
-        head: this.#servedHead(outcome.servedBy),
-        ...(writeOutcome === undefined ? {} : { outcome: writeOutcome }),
-        ...(extra === undefined ? {} : { fields: extra }),
-        ...(code === "unavailable" ? { retryAfterMs: 1_000 } : {}),
-      }),
-    );
+    const { code, detail, extra: fields, servedBy } = outcome;
+    const head = this.#servedHead(servedBy);
+    const retryAfterMs = code === "unavailable" ? 1_000 : undefined;
+    exchange.fail(new Problem(code, detail, { head, fields, outcome: outcome.outcome, retryAfterMs }));
   }
 }
 

@@ -3,14 +3,14 @@ import { authorise } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
 import { badParameter } from "../../request/query.ts";
 import type { Exchange } from "../../server/exchange.ts";
-import type { Backend } from "../../server/service.ts";
-import { type NodeName, problemOf } from "../failures.ts";
+import type { HandlerContext } from "../context.ts";
+import { problemOf } from "../failures.ts";
 
 /**
  * `GET /v1/admin/audit`.
  * @throws Problem if the request is invalid
  */
-export function serveAudit(exchange: Exchange, { router, services }: Backend, nodeName: NodeName): void {
+export function serveAudit(exchange: Exchange, { router, services, nodeName }: HandlerContext): void {
   authorise(exchange.permissions, "admin");
   requireType(exchange, "application/json");
   const query = exchange.query();

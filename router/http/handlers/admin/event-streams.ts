@@ -1,3 +1,4 @@
+import type { ApiType } from "#proto";
 import type { Router } from "#router/routing";
 import type { Cancel, Clock } from "#runtime";
 import { Problem, problemJson } from "../../api/problem.ts";
@@ -13,11 +14,7 @@ const unreadBytesMax = 4 * 1024 * 1024;
 /** A client that has unread bytes at this many consecutive keep-alives (one minute) is disconnected. */
 const laggingTicksMax = 12;
 
-interface Event {
-  readonly id: number;
-  readonly shard?: number;
-  readonly routine?: boolean;
-}
+type Event = ApiType<"Event">;
 
 interface Stream {
   readonly exchange: ServerExchange;
@@ -141,12 +138,6 @@ export class EventStreams {
 }
 
 /** Extracts the events from a response to `events.list`. Fields added by a newer build are passed through. */
-function eventsOf(body: unknown): Event[] {
-  const items: unknown =
-    typeof body === "object" && body !== null && "items" in body ? body.items : undefined;
-  return Array.isArray(items) ? items.filter(isEvent) : [];
-}
-
-function isEvent(value: unknown): value is Event {
-  return typeof value === "object" && value !== null && "id" in value && Number.isSafeInteger(value.id);
+function eventsOf(body: unknown): readonly Event[] {
+  return (body as { readonly items: readonly Event[] }).items;
 }

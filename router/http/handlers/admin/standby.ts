@@ -9,28 +9,22 @@ import { defaultContentType } from "../../request/data-request.ts";
 import { keyOf, parseJsonObject } from "../../request/json-body.ts";
 import { compileValidator, schemaRef } from "../../request/validation.ts";
 import type { Exchange } from "../../server/exchange.ts";
-import type { Backend } from "../../server/service.ts";
-import { type NodeName, problemOf, servedHead } from "../failures.ts";
-
-export interface StandbyOptions extends Pick<Backend, "limits"> {
-  readonly router: Pick<Backend["router"], "raiseFloor">;
-  readonly services: Pick<Backend["services"], "standby">;
-  readonly nodeName: NodeName;
-}
+import type { HandlerContext } from "../context.ts";
+import { problemOf, servedHead } from "../failures.ts";
 
 /**
  * `/v1/admin/standby`, `/v1/admin/promote` and `/v1/admin/floor`. All methods throw `Problem` if the request
  * is invalid.
  */
 export class StandbyHandlers {
-  readonly #options: StandbyOptions;
+  readonly #context: HandlerContext;
 
-  constructor(options: StandbyOptions) {
-    this.#options = options;
+  constructor(context: HandlerContext) {
+    this.#context = context;
   }
 
   state(exchange: Exchange, body: Uint8Array): void {
-    const { standby } = this.#options.services;
+    const { standby } = this.#context.services;
     const timeoutMs = readHead(exchange);
     if (!exchange.isWrite) standby.status(timeoutMs, this.#responder(exchange));
     else standby.enter(readBody(exchange, body, "NewStandby"), timeoutMs, this.#responder(exchange));
@@ -41,8 +35,8 @@ export class StandbyHandlers {
     const { revision, position, changes } = readBody(exchange, body, "StandbyChanges");
     if (position.phase === "promoted")
       throw new Problem("bad_parameter", 'field "position.phase": only a promotion sets promoted');
-    const ops = opsOf(changes, this.#options.limits().maxValueBytes);
-    this.#options.services.standby.apply({ revision, position, ops }, timeoutMs, this.#responder(exchange));
+    const ops = opsOf(changes, this.#context.limits().maxValueBytes);
+    this.#context.services.standby.apply({ revision, position, ops }, timeoutMs, this.#responder(exchange));
   }
 
   keyspace(exchange: Exchange, body: Uint8Array): void {
@@ -50,29 +44,29 @@ export class StandbyHandlers {
     const request = readBody(exchange, body, "StandbyKeyspace");
     if ((request.create === undefined) === (request.delete === undefined))
       throw new Problem("bad_parameter", 'the body must have either "create" or "delete"');
-    this.#options.services.standby.changeKeyspace(request, timeoutMs, this.#responder(exchange));
+    this.#context.services.standby.changeKeyspace(request, timeoutMs, this.#responder(exchange));
   }
 
   contact(exchange: Exchange, body: Uint8Array): void {
     const timeoutMs = readHead(exchange);
     const report = readBody(exchange, body, "ReplayerReport");
-    this.#options.services.standby.contact(report, timeoutMs, this.#responder(exchange));
+    this.#context.services.standby.contact(report, timeoutMs, this.#responder(exchange));
   }
 
   promote(exchange: Exchange, body: Uint8Array): void {
     const timeoutMs = readHead(exchange);
     const request = readBody(exchange, body, "Promotion");
-    this.#options.services.standby.promote(request, timeoutMs, this.#responder(exchange));
+    this.#context.services.standby.promote(request, timeoutMs, this.#responder(exchange));
   }
 
   floor(exchange: Exchange, body: Uint8Array): void {
     const timeoutMs = readHead(exchange);
     const request = readBody(exchange, body, "RevisionFloor");
-    this.#options.router.raiseFloor({ ...request, timeoutMs }, this.#responder(exchange));
+    this.#context.router.raiseFloor({ ...request, timeoutMs }, this.#responder(exchange));
   }
 
   #responder(exchange: Exchange): (outcome: object | Failure) => void {
-    const head = servedHead({ attempts: 0 }, this.#options.nodeName);
+    const head = servedHead({ attempts: 0 }, this.#context.nodeName);
     return (outcome) => {
       if (isFailure(outcome)) exchange.fail(problemOf(outcome, head));
       else exchange.json(200, `${head}Cache-Control: no-store\r\n`, outcome);

@@ -4,11 +4,11 @@ import type { Failure, Lease, LeaseApi, LeaseOwner } from "#router/routing";
 import { Problem } from "../../api/problem.ts";
 import {
   type AccessLevel,
+  allows,
   authorise,
   authoriseLevel,
   denial,
   type Permissions,
-  permissionsWithin,
   scopesFor,
 } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
@@ -99,7 +99,7 @@ export class LeaseHandlers {
     const timeoutMs = begin(exchange, "read");
     this.#leases.show({ lease: leaseOf(exchange), timeoutMs, requester: exchange }, (outcome) => {
       if (outcome.kind === "failed") return fail(exchange, outcome);
-      if (!outcome.keys.every((member) => allows(exchange.permissions, "read", member)))
+      if (!outcome.keys.every((member) => allowsMember(exchange.permissions, "read", member)))
         return exchange.fail(
           denial(exchange.permissions, "showing a lease needs read access to every attached key"),
         );
@@ -130,7 +130,7 @@ export function leaseOwnerOf({ principal, isStored }: Permissions): LeaseOwner {
 /** The `mayDelete` of a revocation; undefined if the token is not restricted to some keys. */
 export function deletableBy(permissions: Permissions): ((member: LeaseMember) => boolean) | undefined {
   if (isUnrestricted(permissions)) return undefined;
-  return (member) => allows(permissions, "write", member);
+  return (member) => allowsMember(permissions, "write", member);
 }
 
 function isUnrestricted(permissions: Permissions): boolean {
@@ -151,14 +151,12 @@ function begin(exchange: Exchange, wanted: AccessLevel): number {
   return exchange.timeoutMs;
 }
 
-function allows(permissions: Permissions, wanted: AccessLevel, { keyspace, key }: LeaseMember): boolean {
-  try {
-    authorise(permissionsWithin(permissions, keyspace), wanted, key);
-    return true;
-  } catch (error) {
-    if (error instanceof Problem) return false;
-    throw error;
-  }
+function allowsMember(
+  permissions: Permissions,
+  wanted: AccessLevel,
+  { keyspace, key }: LeaseMember,
+): boolean {
+  return allows({ ...permissions, within: keyspace }, wanted, key);
 }
 
 function leaseOf({ target }: Exchange): LeaseId {

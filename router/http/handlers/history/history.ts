@@ -7,17 +7,18 @@ import {
   type VersionKind,
   type VersionSelection,
 } from "#proto";
-import { beforeWindow, type KeyRange, type Router } from "#router/routing";
+import { beforeWindow, type KeyRange } from "#router/routing";
 import { Problem } from "../../api/problem.ts";
 import { authoriseRange } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
 import { base64OfBytes, jsonOfBytes } from "../../request/byte-values.ts";
 import { checkKey, readRequest } from "../../request/data-request.ts";
 import { readBounds } from "../../request/key-range.ts";
-import { acceptsParts } from "../../request/parts.ts";
 import { badParameter, type Query } from "../../request/query.ts";
+import { acceptsParts } from "../../request/switches.ts";
 import type { Exchange } from "../../server/exchange.ts";
-import { headOfMany, type NodeName, problemOf, servedHead } from "../failures.ts";
+import type { HandlerContext } from "../context.ts";
+import { headOfMany, problemOf, servedHead } from "../failures.ts";
 import { headFields } from "../results.ts";
 import { historyCursorOf, readHistoryCursor } from "./history-cursor.ts";
 
@@ -28,16 +29,11 @@ const kindsOfType: Readonly<Record<ApiType<"Version">["type"], readonly VersionK
   expire: ["expire"],
 };
 
-export interface HistoryOptions {
-  readonly router: Pick<Router, "versions">;
-  readonly nodeName: NodeName;
-}
-
 /**
  * `GET /v1/history`: one page of the changes of a key or a range.
  * @throws Problem
  */
-export function serveHistory(exchange: Exchange, { router, nodeName }: HistoryOptions): void {
+export function serveHistory(exchange: Exchange, { router, nodeName }: HandlerContext): void {
   requireType(exchange, "application/json");
   const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
   const range = readSelectedKeys(query);

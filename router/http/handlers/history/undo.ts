@@ -9,7 +9,7 @@ import {
   type UndoneKey,
 } from "#router/routing";
 import { Problem } from "../../api/problem.ts";
-import { allows, authoriseRange, type Permissions } from "../../auth/access.ts";
+import { allows, allowsRange, authoriseRange } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
 import { readAttribution } from "../../request/attribution.ts";
 import {
@@ -47,7 +47,7 @@ export function serveUndo(exchange: Exchange, services: Pick<Services, "undo">):
   authoriseRange(permissions, "write", selection.range);
   const digest = digestOf(selection);
   const mayRead = (key: Uint8Array): boolean => allows(permissions, "read", key);
-  const mayWrite = (range: KeyRange): boolean => isWritable(permissions, range);
+  const mayWrite = (range: KeyRange): boolean => allowsRange(permissions, "write", range);
   const intent = { ...selection, ...readCursor(exchange, query, digest), mayRead, mayWrite, timeoutMs };
   if (exchange.audit?.holds(() => serveUndo(exchange, services))) return;
   services.undo(intent, (outcome) => {
@@ -71,16 +71,6 @@ export function serveUndo(exchange: Exchange, services: Pick<Services, "undo">):
     exchange.audit?.note({ count, action, isPartial: rest !== undefined });
     exchange.json(200, "Cache-Control: no-store\r\n", page);
   });
-}
-
-function isWritable(permissions: Permissions, range: KeyRange): boolean {
-  try {
-    authoriseRange(permissions, "write", range);
-    return true;
-  } catch (error) {
-    if (error instanceof Problem) return false;
-    throw error;
-  }
 }
 
 /** @throws Problem */

@@ -7,11 +7,8 @@ import {
   type OpOutcome,
   type ReadPermit,
   type ReadSpec,
-  type RouteCache,
-  type Router,
   subjectOf,
 } from "#router/routing";
-import type { Clock } from "#runtime";
 import { Problem, problemFields } from "../../api/problem.ts";
 import { readAttribution } from "../../request/attribution.ts";
 import { type BatchGroup, bulkOpsOf, hasLease, readGroups } from "../../request/batch-groups.ts";
@@ -22,8 +19,10 @@ import { idempotencyKey } from "../../request/idempotency-key.ts";
 import { isObject } from "../../request/operation-fields.ts";
 import { type Operation, readOperation, readOperationsRequest } from "../../request/operations.ts";
 import { badParameter } from "../../request/query.ts";
+import { hasSwitch } from "../../request/switches.ts";
 import type { Exchange } from "../../server/exchange.ts";
-import { type NodeName, problemOf, problemOfRejection, ServedByMany } from "../failures.ts";
+import type { HandlerContext } from "../context.ts";
+import { problemOf, problemOfRejection, ServedByMany } from "../failures.ts";
 import { keysChangedBy, resultFields } from "../results.ts";
 import { KeyScheduler, readsMaxOf, type Task } from "./sequence.ts";
 
@@ -31,49 +30,35 @@ const operationsMax = 1_000;
 /** The limit on the total encoded size of the values that one batch reads. */
 const readBytesMax = 16 * 1024 * 1024;
 
-export interface BatchOptions {
-  readonly router: Pick<Router, "read" | "execute" | "largeReads" | "stats">;
-  readonly cache: Pick<RouteCache, "keyspace" | "lookup">;
-  readonly nodeName: NodeName;
-  readonly clock: Clock;
-  readonly limits: () => { readonly maxValueBytes: number; readonly maxInflightBytes: number };
-}
-
-/** `POST /v1/batch`: many independent operations in one request. */
-export class BatchHandler {
-  readonly #options: BatchOptions;
-
-  constructor(options: BatchOptions) {
-    this.#options = options;
-  }
-
-  /** @throws Problem if the request as a whole is invalid */
-  serve(exchange: Exchange, body: Uint8Array): void {
-    const { maxValueBytes } = this.#options.limits();
-    const { keyspace, query, timeoutMs, format, rules, parse } = readOperationsRequest(
-      exchange,
-      body,
-      maxValueBytes,
-    );
-    const id = idempotencyKey(exchange);
-    const attribution = readAttribution(exchange);
-    const isBulk = readBulk(exchange);
-    const freshness = readFreshness(query);
-    const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
-    const sizes = query.take("groups");
-    const groups = sizes === undefined ? undefined : readGroups(sizes, operations);
-    exchange.countOperations(operations.length);
-    const isRead = operations.every(({ name }) => name === "get");
-    if (isRead) exchange.serveAgain = () => this.serve(exchange, body);
-    else if (freshness.snapshot !== undefined || freshness.at !== undefined)
-      throw badParameter(freshness.at === undefined ? "snapshot" : "at", "the batch may contain only gets");
-    const request = { exchange, format, operations, keyspace, timeoutMs, id, attribution, freshness };
-    const batch = new Batch(this.#options, { ...request, isBulk, groups, isRebuild: exchange.isRebuild });
-    if (isRead) return batch.startReads();
-    const isWrite = ({ op }: Operation): boolean => !(op instanceof Problem) && op.kind !== "get";
-    if (exchange.audit && operations.some(isWrite) && exchange.audit.holds(() => batch.start())) return;
-    batch.start();
-  }
+/**
+ * `POST /v1/batch`: many independent operations in one request.
+ * @throws Problem if the request as a whole is invalid
+ */
+export function serveBatch(exchange: Exchange, body: Uint8Array, context: HandlerContext): void {
+  const { maxValueBytes } = context.limits();
+  const { keyspace, query, timeoutMs, format, rules, parse } = readOperationsRequest(
+    exchange,
+    body,
+    maxValueBytes,
+  );
+  const id = idempotencyKey(exchange);
+  const attribution = readAttribution(exchange);
+  const isBulk = hasSwitch(exchange, "Kvorum-Bulk", "1");
+  const freshness = readFreshness(query);
+  const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
+  const sizes = query.take("groups");
+  const groups = sizes === undefined ? undefined : readGroups(sizes, operations);
+  exchange.countOperations(operations.length);
+  const isRead = operations.every(({ name }) => name === "get");
+  if (isRead) exchange.serveAgain = () => serveBatch(exchange, body, context);
+  else if (freshness.snapshot !== undefined || freshness.at !== undefined)
+    throw badParameter(freshness.at === undefined ? "snapshot" : "at", "the batch may contain only gets");
+  const request = { exchange, format, operations, keyspace, timeoutMs, id, attribution, freshness };
+  const batch = new Batch(context, { ...request, isBulk, groups, isRebuild: exchange.isRebuild });
+  if (isRead) return batch.startReads();
+  const isWrite = ({ op }: Operation): boolean => !(op instanceof Problem) && op.kind !== "get";
+  if (exchange.audit && operations.some(isWrite) && exchange.audit.holds(() => batch.start())) return;
+  batch.start();
 }
 
 /** @throws Problem */
@@ -82,13 +67,6 @@ function listOf(value: unknown): readonly unknown[] {
   if (!Array.isArray(ops)) throw new Problem("bad_request", 'the body must be {"ops":[…]}');
   if (ops.length <= operationsMax) return ops;
   throw new Problem("bad_request", `a batch can have at most ${operationsMax} operations, not ${ops.length}`);
-}
-
-/** @throws Problem */
-function readBulk({ headers }: Exchange): boolean {
-  const bulk = headers["kvorum-bulk"];
-  if (bulk === undefined || bulk === "1") return bulk === "1";
-  throw new Problem("bad_parameter", "header Kvorum-Bulk: must be 1");
 }
 
 /** The key up to its last `/` or `:`. Values under one such prefix tend to have similar sizes. */
@@ -112,7 +90,7 @@ interface BatchRequest {
 
 /** One batch in flight. */
 class Batch {
-  readonly #options: BatchOptions;
+  readonly #context: HandlerContext;
   readonly #request: BatchRequest;
   readonly #deadlineMs: number;
   readonly #sequence: KeyScheduler<number>;
@@ -127,14 +105,14 @@ class Batch {
   /** Set in a batch of gets. */
   #permit: ReadPermit | undefined;
 
-  constructor(options: BatchOptions, request: BatchRequest) {
-    this.#options = options;
+  constructor(context: HandlerContext, request: BatchRequest) {
+    this.#context = context;
     this.#request = request;
-    this.#deadlineMs = options.clock.nowMs() + request.timeoutMs;
+    this.#deadlineMs = context.clock.nowMs() + request.timeoutMs;
     this.#results = new Array(request.operations.length);
     this.#remaining = request.operations.length;
     this.#sequence = new KeyScheduler({
-      readsMax: readsMaxOf(options.limits()),
+      readsMax: readsMaxOf(context.limits()),
       // With an idempotency key each operation needs its own record, because a retry may find only some of
       // them applied. A put with a lease is a transaction of its own.
       joins: (task, op) =>
@@ -152,7 +130,7 @@ class Batch {
     const { exchange, operations, keyspace, timeoutMs } = this.#request;
     const first = operations[0]?.op;
     if (first === undefined || first instanceof Problem) return this.start();
-    this.#options.router.largeReads.admitIfLarge({
+    this.#context.router.largeReads.admitIfLarge({
       subject: subjectOf("batch", keyspace, folderOf(first.key)),
       timeoutMs,
       isAbandoned: () => exchange.hasClientEnded(),
@@ -172,7 +150,7 @@ class Batch {
       const take = (outcome: OpOutcome, position: number): void => this.#take(position, outcome);
       for (const group of groups)
         executeGroup(
-          this.#options,
+          this.#context,
           { ...group, keyspace, timeoutMs, id, attribution, isRebuild, requester },
           take,
         );
@@ -182,7 +160,7 @@ class Batch {
     if (bulk !== undefined) {
       const positions = new Map(bulk.map((op, position) => [op, position]));
       const request = { keyspace, ops: bulk, timeoutMs, attribution, isRebuild, requester };
-      executeInBulk(this.#options, request, (outcome, op) => this.#take(positions.get(op) ?? 0, outcome));
+      executeInBulk(this.#context, request, (outcome, op) => this.#take(positions.get(op) ?? 0, outcome));
       return;
     }
     for (const [position, { op }] of operations.entries()) {
@@ -195,7 +173,7 @@ class Batch {
 
   #begin(task: Task<number>): void {
     if (this.#isDeferred) return;
-    const { router, clock } = this.#options;
+    const { router, clock } = this.#context;
     const { keyspace, id: batchId, attribution, freshness, isRebuild } = this.#request;
     const requester = this.#permit ?? this.#request.exchange;
     const timeoutMs = Math.floor(this.#deadlineMs - clock.nowMs());
@@ -241,7 +219,7 @@ class Batch {
     const { exchange, format } = this.#request;
     const written = format.write(resultFields(result, format.bytes));
     if (result.kind === "found") {
-      const { limits } = this.#options;
+      const { limits } = this.#context;
       this.#readBytes += written.length;
       if (this.#readBytes > readBytesMax) {
         this.#readBytes -= written.length;
@@ -275,7 +253,7 @@ class Batch {
 
   #respond(): void {
     const { exchange, format } = this.#request;
-    const head = this.#served.head(this.#options.nodeName);
+    const head = this.#served.head(this.#context.nodeName);
     // If no shard was contacted, the whole request fails: for example, the keyspace is missing or the node is
     // stopping.
     if (this.#failure !== undefined && this.#served.attempts === 0)

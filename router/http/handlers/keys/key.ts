@@ -1,5 +1,5 @@
 import { type Condition, lifetimeOf, noBytes, type TxnOp } from "#proto";
-import { executeOps, type OpOutcome, type ReadOutcome, type Router } from "#router/routing";
+import { executeOps, type OpOutcome, type ReadOutcome } from "#router/routing";
 import { Problem } from "../../api/problem.ts";
 import { authorise } from "../../auth/access.ts";
 import { readAttribution } from "../../request/attribution.ts";
@@ -7,25 +7,21 @@ import { jsonOfBytes } from "../../request/byte-values.ts";
 import { matches, parseConditions, parseWriteConditions } from "../../request/conditions.ts";
 import { type KeyedRequest, readContentType, readFreshness, readKeyed } from "../../request/data-request.ts";
 import { readLeaseId } from "../../request/lease-id.ts";
-import { acceptsParts } from "../../request/parts.ts";
+import { acceptsParts } from "../../request/switches.ts";
 import { readWriteIdentity, sessionsOffer } from "../../request/write-identity.ts";
 import { type Exchange, fieldValue } from "../../server/exchange.ts";
 import { announcesBody } from "../../server/linger.ts";
-import { type NodeName, preconditionFailed, problemOf, problemOfRejection, servedHead } from "../failures.ts";
-import { type PurgeOptions, PurgeRequest, purgeCursorAfter, unfinishedPurge } from "../ranges/purge.ts";
+import type { HandlerContext } from "../context.ts";
+import { preconditionFailed, problemOf, problemOfRejection, servedHead } from "../failures.ts";
+import { PurgeRequest, purgeCursorAfter, unfinishedPurge } from "../ranges/purge.ts";
 import { keysChangedBy, resultFields } from "../results.ts";
-
-export interface KeyOptions extends PurgeOptions {
-  readonly router: Pick<Router, "read" | "execute" | "purge">;
-  readonly nodeName: NodeName;
-}
 
 /** Requests for a single key: `GET`, `HEAD`, `PUT`, `DELETE`, and `POST` for increment and touch. */
 export class KeyHandlers {
-  readonly #options: KeyOptions;
+  readonly #context: HandlerContext;
 
-  constructor(options: KeyOptions) {
-    this.#options = options;
+  constructor(context: HandlerContext) {
+    this.#context = context;
   }
 
   /** @throws Problem if the request is invalid */
@@ -52,7 +48,7 @@ export class KeyHandlers {
       at,
       requester: exchange,
     };
-    this.#options.router.read(intent, (outcome) => this.#respondToRead(exchange, condition, outcome));
+    this.#context.router.read(intent, (outcome) => this.#respondToRead(exchange, condition, outcome));
   }
 
   #put(exchange: Exchange, value: Uint8Array): void {
@@ -84,7 +80,7 @@ export class KeyHandlers {
     const purges = query.take("purge") === true;
     authorise(permissions, purges ? "admin" : "write", key);
     const op = { kind: "delete", key, condition: parseWriteConditions(exchange.headers) } as const;
-    const purge = purges ? new PurgeRequest(this.#options, { keyspace, keys: key, timeoutMs }) : undefined;
+    const purge = purges ? new PurgeRequest(this.#context, { keyspace, keys: key, timeoutMs }) : undefined;
     this.#execute(exchange, request, op, purge);
   }
 
@@ -99,11 +95,11 @@ export class KeyHandlers {
 
   #execute(exchange: Exchange, request: KeyedRequest, op: TxnOp, purge?: PurgeRequest): void {
     const { keyspace, query, timeoutMs } = request;
-    const { router } = this.#options;
+    const { router } = this.#context;
     const { id, client } = readWriteIdentity(exchange, query);
     const sender = readAttribution(exchange);
     const attribution = purge === undefined ? sender : purge.attributionOf(sender);
-    const continuesPurge = acceptsParts(exchange) && purge !== undefined;
+    const continuesPurge = purge !== undefined && acceptsParts(exchange);
     if (exchange.audit?.holds(() => this.#execute(exchange, request, op, purge))) return;
     const { isRebuild } = exchange;
     const intent = {
@@ -127,7 +123,7 @@ export class KeyHandlers {
         if (!continuesPurge) return exchange.fail(unfinishedPurge(purged));
         const { deleted, revision } = outcome;
         exchange.audit?.note({ isPartial: true });
-        exchange.json(200, servedHead(outcome, this.#options.nodeName) + offer, {
+        exchange.json(200, servedHead(outcome, this.#context.nodeName) + offer, {
           deleted,
           revision,
           cursor,
@@ -137,7 +133,7 @@ export class KeyHandlers {
   }
 
   #respondToWrite(exchange: Exchange, outcome: OpOutcome, offer: string): void {
-    const head = servedHead(outcome, this.#options.nodeName) + offer;
+    const head = servedHead(outcome, this.#context.nodeName) + offer;
     switch (outcome.kind) {
       case "put": {
         const { revision } = outcome;
@@ -165,7 +161,7 @@ export class KeyHandlers {
   }
 
   #respondToRead(exchange: Exchange, condition: Condition | undefined, outcome: ReadOutcome): void {
-    let head = servedHead(outcome, this.#options.nodeName);
+    let head = servedHead(outcome, this.#context.nodeName);
     if (outcome.kind === "failed") {
       exchange.fail(problemOf(outcome, head));
       return;

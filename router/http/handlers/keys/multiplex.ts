@@ -61,37 +61,31 @@ interface InnerRequest extends RequestFields {
 /**
  * `POST /v1/multiplex`: several requests in one (ADR 24). Each runs through its ordinary handler with the
  * outer request's token, and each response is sent when it is ready.
+ * @throws Problem if any frame is malformed, in which case no request has started
  */
-export class MultiplexHandler {
-  readonly #options: MultiplexOptions;
-  readonly #handlers: InnerHandlers;
-
-  constructor(options: MultiplexOptions, handlers: InnerHandlers) {
-    this.#options = options;
-    this.#handlers = handlers;
-  }
-
-  /** @throws Problem if any frame is malformed, in which case no request has started */
-  serve(outer: OuterExchange, body: Uint8Array): void {
-    outer.query();
-    rejectConditions(outer.headers);
-    requireType(outer, multiplexType);
-    if (outer.contentType !== multiplexType)
-      throw new Problem("unsupported_media_type", `the body must be ${multiplexType}`);
-    const requests = readRequests(body);
-    const action = outer.headers["kvorum-action"];
-    if (action !== undefined) for (const { headers } of requests) headers["kvorum-action"] ??= action;
-    const { shared, requestId, admit } = this.#options;
-    // Each inner request reserves its own body.
-    outer.release();
-    const responses = new ResponseStream(outer, requests.length, shared);
-    for (const [index, request] of requests.entries()) {
-      const id = requestId(request.headers["x-request-id"]);
-      const exchange = new InnerExchange(request, id, shared, index, responses);
-      exchange.permissions = outer.permissions;
-      exchange.address = outer.address;
-      admit(exchange, request.body, () => this.#handlers[request.route](exchange, request.body));
-    }
+export function serveMultiplex(
+  outer: OuterExchange,
+  body: Uint8Array,
+  { shared, requestId, admit }: MultiplexOptions,
+  handlers: InnerHandlers,
+): void {
+  outer.query();
+  rejectConditions(outer.headers);
+  requireType(outer, multiplexType);
+  if (outer.contentType !== multiplexType)
+    throw new Problem("unsupported_media_type", `the body must be ${multiplexType}`);
+  const requests = readRequests(body);
+  const action = outer.headers["kvorum-action"];
+  if (action !== undefined) for (const { headers } of requests) headers["kvorum-action"] ??= action;
+  // Each inner request reserves its own body.
+  outer.release();
+  const responses = new ResponseStream(outer, requests.length, shared);
+  for (const [index, request] of requests.entries()) {
+    const id = requestId(request.headers["x-request-id"]);
+    const exchange = new InnerExchange(request, id, shared, index, responses);
+    exchange.permissions = outer.permissions;
+    exchange.address = outer.address;
+    admit(exchange, request.body, () => handlers[request.route](exchange, request.body));
   }
 }
 

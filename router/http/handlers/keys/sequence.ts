@@ -10,8 +10,6 @@ export class Task<Slot> {
   readonly ops: TxnOp[] = [];
   /** For each operation, the caller's slot for its outcome. */
   readonly slots: Slot[] = [];
-  /** How many operations are gets. */
-  reads = 0;
   isStarted = false;
   /** The next task on the same key. */
   next: Task<Slot> | undefined;
@@ -21,13 +19,12 @@ export class Task<Slot> {
   }
 
   get isRead(): boolean {
-    return this.reads > 0 && this.reads === this.ops.length;
+    return this.ops.every(({ kind }) => kind === "get");
   }
 
   take(op: TxnOp, slot: Slot): void {
     this.ops.push(op);
     this.slots.push(slot);
-    if (op.kind === "get") this.reads += 1;
   }
 }
 

@@ -6,89 +6,69 @@ import type { Format } from "../../request/formats.ts";
 import { readKeyOwner } from "../../request/key-owner.ts";
 import { readOperationsRequest } from "../../request/operations.ts";
 import { readReservationId } from "../../request/reservation.ts";
+import { hasSwitch } from "../../request/switches.ts";
 import { readTransaction } from "../../request/transaction.ts";
 import { readWriteIdentity, sessionsOffer } from "../../request/write-identity.ts";
 import type { Exchange } from "../../server/exchange.ts";
-import type { Backend } from "../../server/service.ts";
-import { type NodeName, problemOf, servedHead } from "../failures.ts";
+import type { HandlerContext } from "../context.ts";
+import { problemOf, servedHead } from "../failures.ts";
 import { resultFields } from "../results.ts";
 
-export interface TransactionOptions {
-  readonly router: Pick<Backend["router"], "execute">;
-  readonly services: Pick<Backend["services"], "reservations">;
-  readonly nodeName: NodeName;
-  readonly limits: () => { readonly maxValueBytes: number };
+/**
+ * `POST /v1/txn`: operations that are applied atomically.
+ * @throws Problem if the request is invalid
+ */
+export function serveTransaction(exchange: Exchange, body: Uint8Array, context: HandlerContext): void {
+  const { maxValueBytes } = context.limits();
+  const { keyspace, query, timeoutMs, format, rules, parse } = readOperationsRequest(
+    exchange,
+    body,
+    maxValueBytes,
+  );
+  const txn = readTransaction(parse(), rules, exchange.permissions);
+  exchange.countOperations(
+    txn.if.length + (txn.counts?.length ?? 0) + Math.max(txn.then.length, txn.else.length),
+  );
+  const { router, services, nodeName } = context;
+  const identity = readWriteIdentity(exchange, query);
+  const attribution = readAttribution(exchange);
+  const omitsResults = hasSwitch(exchange, "Kvorum-Results", "none") || undefined;
+  const reservation = query.take("reservation");
+  const id =
+    reservation === undefined ? undefined : readReservationId(reservation, 'parameter "reservation"');
+  const { isRebuild } = exchange;
+  const intent = {
+    keyspace,
+    txn,
+    timeoutMs,
+    attribution,
+    omitsResults,
+    isRebuild,
+    requester: exchange,
+    id: identity.id,
+    owner: readKeyOwner(exchange, keyspace, identity.id),
+    client: identity.client,
+  };
+  const execute = (passed: TxnIntent): void =>
+    router.execute(passed, (outcome) => {
+      if (id !== undefined) services.reservations.release(id);
+      const shown = omitsResults ? withoutResults(outcome) : outcome;
+      respond(exchange, format, shown, servedHead(outcome, nodeName) + sessionsOffer(identity));
+    });
+  if (id === undefined) services.reservations.exclusions.pass(intent, execute);
+  else execute(intent);
 }
 
-/** `POST /v1/txn`: operations that are applied atomically. */
-export class TransactionHandler {
-  readonly #options: TransactionOptions;
-
-  constructor(options: TransactionOptions) {
-    this.#options = options;
-  }
-
-  /** @throws Problem if the request is invalid */
-  serve(exchange: Exchange, body: Uint8Array): void {
-    const { maxValueBytes } = this.#options.limits();
-    const { keyspace, query, timeoutMs, format, rules, parse } = readOperationsRequest(
-      exchange,
-      body,
-      maxValueBytes,
+function respond(exchange: Exchange, format: Format, outcome: TxnOutcome, head: string): void {
+  if (outcome.kind === "failed") return exchange.fail(problemOf(outcome, head));
+  if (outcome.kind === "aborted") return exchange.fail(problemOfAbort(outcome, head));
+  if (!outcome.results.every((result) => result.kind !== "rejected"))
+    return exchange.fail(
+      new Problem("internal", "the shard did not apply the transaction atomically", { head }),
     );
-    const txn = readTransaction(parse(), rules, exchange.permissions);
-    exchange.countOperations(
-      txn.if.length + (txn.counts?.length ?? 0) + Math.max(txn.then.length, txn.else.length),
-    );
-    const { router, services } = this.#options;
-    const identity = readWriteIdentity(exchange, query);
-    const attribution = readAttribution(exchange);
-    const omitsResults = readOmitsResults(exchange);
-    const reservation = query.take("reservation");
-    const id =
-      reservation === undefined ? undefined : readReservationId(reservation, 'parameter "reservation"');
-    const { isRebuild } = exchange;
-    const intent = {
-      keyspace,
-      txn,
-      timeoutMs,
-      attribution,
-      omitsResults,
-      isRebuild,
-      requester: exchange,
-      id: identity.id,
-      owner: readKeyOwner(exchange, keyspace, identity.id),
-      client: identity.client,
-    };
-    const execute = (passed: TxnIntent): void =>
-      router.execute(passed, (outcome) => {
-        if (id !== undefined) services.reservations.release(id);
-        const shown = omitsResults ? withoutResults(outcome) : outcome;
-        this.#respond(exchange, format, shown, sessionsOffer(identity));
-      });
-    if (id === undefined) services.reservations.exclusions.pass(intent, execute);
-    else execute(intent);
-  }
-
-  #respond(exchange: Exchange, format: Format, outcome: TxnOutcome, offer: string): void {
-    const head = servedHead(outcome, this.#options.nodeName) + offer;
-    if (outcome.kind === "failed") return exchange.fail(problemOf(outcome, head));
-    if (outcome.kind === "aborted") return exchange.fail(problemOfAbort(outcome, head));
-    if (!outcome.results.every((result) => result.kind !== "rejected"))
-      return exchange.fail(
-        new Problem("internal", "the shard did not apply the transaction atomically", { head }),
-      );
-    const { succeeded } = outcome;
-    const results = outcome.results.map((result) => resultFields(result, format.bytes));
-    exchange.respond(200, `${head}Content-Type: ${format.type}\r\n`, format.write({ succeeded, results }));
-  }
-}
-
-/** @throws Problem */
-function readOmitsResults({ headers }: Exchange): true | undefined {
-  const results = headers["kvorum-results"];
-  if (results === undefined || results === "none") return results && true;
-  throw new Problem("bad_parameter", "header Kvorum-Results: must be none");
+  const { succeeded } = outcome;
+  const results = outcome.results.map((result) => resultFields(result, format.bytes));
+  exchange.respond(200, `${head}Content-Type: ${format.type}\r\n`, format.write({ succeeded, results }));
 }
 
 /** The response must not depend on how the keys are divided among shards. */

@@ -1,6 +1,5 @@
 import { createRequire } from "node:module";
 import type { ApiType } from "#proto";
-import type { RouteCache } from "#router/routing";
 import { errorsPage } from "../../api/error-texts.ts";
 import type { MetricValues } from "../../api/metrics.ts";
 import { openApi } from "../../api/openapi.ts";
@@ -9,7 +8,7 @@ import { authorise } from "../../auth/access.ts";
 import type { TokenPads } from "../../auth/pads.ts";
 import { requireType } from "../../request/accept.ts";
 import type { Exchange } from "../../server/exchange.ts";
-import { type HttpMetrics, routerValues } from "../../server/metrics.ts";
+import type { HttpMetrics } from "../../server/metrics.ts";
 import type { Backend } from "../../server/service.ts";
 import { readStaticFile } from "./static-file.ts";
 
@@ -19,13 +18,8 @@ export interface Readiness {
   readonly reasons: readonly string[];
 }
 
-export interface PagesOptions {
-  /** The name of this node or stateless router. */
-  readonly name: string;
+export interface PagesOptions extends Backend {
   readonly version: string;
-  readonly router: Pick<Backend["router"], "stats" | "inFlight" | "inFlightBytes">;
-  readonly services: Backend["services"];
-  readonly cache: Pick<RouteCache, "stats" | "clusterId">;
   readonly pads: TokenPads;
   readonly readiness: () => Readiness;
   /** Returns undefined on a stateless router. */
@@ -89,7 +83,7 @@ export class Pages {
   async metrics(exchange: Exchange): Promise<void> {
     authorise(exchange.permissions, "metrics");
     exchange.query();
-    const { router, services, cache, collect } = this.#options;
+    const { services, collect } = this.#options;
     const { metrics, streams, bodyBytes, unreadBytes } = this.#own;
     const own = {
       kvorum_http_event_stream_requests: streams(),
@@ -100,7 +94,7 @@ export class Pages {
       kvorum_audit_dropped_total: services.audit.stats.dropped,
     };
     const head = `Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n${noStore}`;
-    const values = [routerValues(router, services, cache), own, ...collect()];
+    const values = [routerValues(this.#options), own, ...collect()];
     exchange.respond(200, head, await metrics.page(values));
   }
 
@@ -149,4 +143,53 @@ function page(exchange: Exchange, html: string, policy: string): void {
     "",
   ];
   exchange.respond(200, head.join("\r\n"), html);
+}
+
+function routerValues({ router, services, cache }: Backend): MetricValues {
+  const { stats, inFlight, inFlightBytes } = router;
+  const { accounts, leases, reservations, standby } = services;
+  return {
+    kvorum_reservations_total: reservations.stats,
+    kvorum_leases_granted_total: leases.stats.granted,
+    kvorum_leases_renewed_total: leases.stats.renewed,
+    kvorum_leases_revoked_total: leases.stats.revoked,
+    kvorum_leases_cleanup_requests: leases.pendingCleanups,
+    kvorum_standby_lag_seconds: standby.gauges.lagMs / 1000,
+    kvorum_router_writes_total: stats.writes,
+    kvorum_router_reads_total: stats.reads,
+    kvorum_router_scans_total: stats.scans,
+    kvorum_router_admin_total: stats.admin,
+    kvorum_router_watches_total: stats.watches,
+    kvorum_router_attempts_total: stats.attempts,
+    kvorum_router_hedges_total: stats.hedges,
+    kvorum_router_scouts_total: stats.scouts,
+    kvorum_router_relayed_total: stats.relayed,
+    kvorum_router_redirects_total: stats.redirects,
+    kvorum_router_epoch_mismatches_total: stats.epochMismatches,
+    kvorum_router_deadlines_renewed_total: stats.deadlinesRenewed,
+    kvorum_router_stale_fallbacks_total: stats.staleFallbacks,
+    kvorum_router_rate_limited_total: Object.fromEntries(
+      [...accounts.all()].flatMap(({ name, limiter, usage }) => (limiter ? [[name, usage.throttled]] : [])),
+    ),
+    kvorum_share_window_requests: accounts.sharing?.window ?? 0,
+    kvorum_share_held_total: accounts.sharing?.stats.held ?? 0,
+    kvorum_share_rejected_total: accounts.sharing?.stats.rejected ?? 0,
+    kvorum_router_too_busy_total: stats.tooBusy,
+    kvorum_router_unavailable_total: stats.unavailable,
+    kvorum_router_timeouts_total: stats.timeouts,
+    kvorum_router_unknown_outcomes_total: stats.unknownOutcomes,
+    kvorum_router_cross_shard_transactions_total: stats.crossShardTxns,
+    kvorum_router_transaction_conflicts_total: stats.txnConflicts,
+    kvorum_router_contention_total: stats.contention,
+    kvorum_router_malformed_total: stats.malformed,
+    kvorum_router_inflight_requests: inFlight,
+    kvorum_router_inflight_bytes: inFlightBytes,
+    kvorum_routes_fetches_total: cache.stats.fetches,
+    kvorum_routes_fetch_failures_total: cache.stats.fetchFailures,
+    kvorum_routes_tables_applied_total: cache.stats.tablesApplied,
+    kvorum_routes_deltas_applied_total: cache.stats.deltasApplied,
+    kvorum_routes_gaps_total: cache.stats.gaps,
+    kvorum_routes_malformed_total: cache.stats.malformed,
+    kvorum_routes_healed_total: cache.stats.healed,
+  };
 }

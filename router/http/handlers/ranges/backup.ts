@@ -1,13 +1,13 @@
 import { createHash } from "node:crypto";
 import { decodeKey, noBytes } from "#proto";
-import type { DumpOutcome, DumpPage, RouteCache, Router, ScannedItem } from "#router/routing";
-import type { Clock } from "#runtime";
+import type { DumpOutcome, DumpPage, ScannedItem } from "#router/routing";
 import { Problem, problemFields } from "../../api/problem.ts";
 import { authoriseRange } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
 import { readFreshness, readRequest } from "../../request/data-request.ts";
 import type { ServerExchange } from "../../server/server-exchange.ts";
-import { type NodeName, problemOf, servedHead } from "../failures.ts";
+import type { HandlerContext } from "../context.ts";
+import { problemOf, servedHead } from "../failures.ts";
 import { itemLines } from "./item-writer.ts";
 import { heartbeatOf } from "./scan-lines.ts";
 
@@ -15,47 +15,32 @@ import { heartbeatOf } from "./scan-lines.ts";
 const firstKey = Uint8Array.of(0);
 const linesType = "application/x-ndjson";
 
-export interface BackupOptions {
-  readonly router: Pick<Router, "dump">;
-  readonly cache: Pick<RouteCache, "keyspace">;
-  readonly clock: Clock;
-  readonly nodeName: NodeName;
-}
-
 type Opened = Exclude<DumpOutcome, { kind: "failed" }>;
 
 /**
  * `GET /v1/backup`: the contents of one shard at a single revision, as NDJSON. The first line describes the
  * part and says where the next one begins. Each key takes one line. The last line has the number of keys and
  * the SHA-256 of all preceding lines.
+ * @throws Problem if the request is invalid
  */
-export class BackupHandler {
-  readonly #options: BackupOptions;
-
-  constructor(options: BackupOptions) {
-    this.#options = options;
-  }
-
-  /** @throws Problem if the request is invalid */
-  serve(exchange: ServerExchange): void {
-    requireType(exchange, linesType);
-    const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
-    authoriseRange(permissions, "read", { start: noBytes, end: noBytes });
-    const part = query.take("part") ?? "";
-    const start = part === "" ? firstKey : boundaryOf(part);
-    const { snapshot, at } = readFreshness(query);
-    if (exchange.audit?.holds(() => this.serve(exchange)) === true) return;
-    this.#options.router.dump({ keyspace, start, timeoutMs, snapshot, at }, (outcome) => {
-      const head = servedHead(outcome, this.#options.nodeName);
-      if (outcome.kind === "failed") exchange.fail(problemOf(outcome, head));
-      else
-        new BackupLines(exchange, outcome, part).begin(
-          head,
-          this.#options.cache.keyspace(keyspace)?.sorted.length,
-          at ?? this.#options.clock.wallMicros(),
-        );
-    });
-  }
+export function serveBackup(exchange: ServerExchange, context: HandlerContext): void {
+  requireType(exchange, linesType);
+  const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
+  authoriseRange(permissions, "read", { start: noBytes, end: noBytes });
+  const part = query.take("part") ?? "";
+  const start = part === "" ? firstKey : boundaryOf(part);
+  const { snapshot, at } = readFreshness(query);
+  if (exchange.audit?.holds(() => serveBackup(exchange, context)) === true) return;
+  context.router.dump({ keyspace, start, timeoutMs, snapshot, at }, (outcome) => {
+    const head = servedHead(outcome, context.nodeName);
+    if (outcome.kind === "failed") exchange.fail(problemOf(outcome, head));
+    else
+      new BackupLines(exchange, outcome, part).begin(
+        head,
+        context.cache.keyspace(keyspace)?.sorted.length,
+        at ?? context.clock.wallMicros(),
+      );
+  });
 }
 
 /** Streams one part, with backpressure: the next page is read only after the previous one was written. */

@@ -6,14 +6,14 @@ import {
   type CountPart,
   type Router,
 } from "#router/routing";
-import type { Clock } from "#runtime";
 import { authoriseRange } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
 import { readFreshness, readRequest } from "../../request/data-request.ts";
 import { cursorOf, positionOf, readBounds } from "../../request/key-range.ts";
 import { badParameter } from "../../request/query.ts";
 import type { Exchange } from "../../server/exchange.ts";
-import { type NodeName, problemOf, servedHead } from "../failures.ts";
+import type { HandlerContext } from "../context.ts";
+import { problemOf, servedHead } from "../failures.ts";
 import { scannedHead } from "./scan-lines.ts";
 
 /** No round starts after this long, or after a quarter of the timeout, so a retry repeats little work. */
@@ -22,17 +22,11 @@ const round = { limit: 32_000, maxBytes: Number.POSITIVE_INFINITY };
 /** What a counted key costs its principal's share, in the bytes of a scan. */
 const keyCostBytes = 16;
 
-export interface CountOptions {
-  readonly router: Pick<Router, "count">;
-  readonly clock: Clock;
-  readonly nodeName: NodeName;
-}
-
 /**
  * `GET /v1/count`: counts in rounds, until the range ends or the time for one response does.
  * @throws Problem
  */
-export function serveCount(exchange: Exchange, { router, clock, nodeName }: CountOptions): void {
+export function serveCount(exchange: Exchange, { router, clock, nodeName }: HandlerContext): void {
   requireType(exchange, "application/json");
   const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
   const range = readBounds(query);
@@ -73,7 +67,7 @@ export function serveCount(exchange: Exchange, { router, clock, nodeName }: Coun
 
 /** Counts through the principal's account, which under overload may delay a round and reduce it (R86). */
 function readRound(
-  router: CountOptions["router"],
+  router: Pick<Router, "count">,
   { account }: Exchange,
   intent: Omit<CountIntent, "limit">,
   take: (outcome: CountOutcome) => void,

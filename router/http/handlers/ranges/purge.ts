@@ -3,16 +3,11 @@
  * @module
  */
 import { type Attribution, noAttribution, noBytes, timeMicrosMax } from "#proto";
-import type { PurgeIntent, PurgeOutcome, Router } from "#router/routing";
-import type { Clock } from "#runtime";
+import type { PurgeIntent, PurgeOutcome } from "#router/routing";
 import { Problem } from "../../api/problem.ts";
 import { cursorOf, positionOf } from "../../request/key-range.ts";
 import { badParameter, type Query } from "../../request/query.ts";
-
-export interface PurgeOptions {
-  readonly router: Pick<Router, "purge">;
-  readonly clock: Clock;
-}
+import type { HandlerContext } from "../context.ts";
 
 /** The first character of a cursor into the purge. No cursor of the delete before it has that. */
 const marker = "~";
@@ -23,15 +18,15 @@ const purgeMsMin = 250;
 
 /** The purge of one request. It defeats an undo, so the caller must have checked for the admin level. */
 export class PurgeRequest {
-  readonly #options: PurgeOptions;
+  readonly #context: HandlerContext;
   readonly #intent: PurgeIntent;
   readonly #deadlineMs: number;
 
   /** Create it before the delete, whose duration counts against the timeout. */
-  constructor(options: PurgeOptions, intent: PurgeIntent) {
-    this.#options = options;
+  constructor(context: HandlerContext, intent: PurgeIntent) {
+    this.#context = context;
     this.#intent = intent;
-    this.#deadlineMs = options.clock.nowMs() + intent.timeoutMs;
+    this.#deadlineMs = context.clock.nowMs() + intent.timeoutMs;
   }
 
   /** The attribution of the delete before the purge. With it, the delete also works on a full disk (R36). */
@@ -40,7 +35,7 @@ export class PurgeRequest {
   }
 
   run(done: (outcome: PurgeOutcome) => void): void {
-    const { router, clock } = this.#options;
+    const { router, clock } = this.#context;
     const timeoutMs = Math.max(purgeMsMin, this.#deadlineMs - clock.nowMs());
     router.purge({ ...this.#intent, timeoutMs }, done);
   }

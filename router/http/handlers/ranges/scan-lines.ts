@@ -3,6 +3,7 @@ import { Problem, problemFields } from "../../api/problem.ts";
 import { cursorOf } from "../../request/key-range.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import type { ServerExchange } from "../../server/server-exchange.ts";
+import type { HandlerContext } from "../context.ts";
 import { headOfMany, type NodeName, problemOf, servedHead } from "../failures.ts";
 import { type ItemFormat, itemLines } from "./item-writer.ts";
 
@@ -27,9 +28,7 @@ export type ScanSpec = Omit<ChunkIntent, "limit" | "maxBytes">;
 
 export type Scanned = Exclude<ScanOutcome, { kind: "failed" }>;
 
-export interface LinesOptions {
-  readonly router: Pick<Router, "scan">;
-  readonly nodeName: NodeName;
+export interface LinesOptions extends HandlerContext {
   readonly isClosing: () => boolean;
   readonly format: ItemFormat;
 }

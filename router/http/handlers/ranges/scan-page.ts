@@ -1,8 +1,8 @@
-import { itemOverheadBytes, type Router, type ScanOutcome } from "#router/routing";
-import type { Clock } from "#runtime";
+import { itemOverheadBytes, type ScanOutcome } from "#router/routing";
 import { cursorOf } from "../../request/key-range.ts";
 import type { Exchange } from "../../server/exchange.ts";
-import { type NodeName, problemOf, servedHead } from "../failures.ts";
+import type { HandlerContext } from "../context.ts";
+import { problemOf, servedHead } from "../failures.ts";
 import { type ItemFormat, ItemWriter } from "./item-writer.ts";
 import { bytesOfItems, type ChunkIntent, readChunk, type Scanned, scannedHead } from "./scan-lines.ts";
 
@@ -12,18 +12,12 @@ import { bytesOfItems, type ChunkIntent, readChunk, type Scanned, scannedHead } 
  */
 const levelMsMax = 500;
 
-export interface PageOptions {
-  readonly router: Pick<Router, "scan">;
-  readonly clock: Clock;
-  readonly nodeName: NodeName;
-}
-
 /**
  * Responds with one page of a scan. It is one read, unless it lists a level or the principal is limited to
  * its share (R86). It is then read and formatted in chunks, between which the process serves others.
  */
 export class ScanPage {
-  readonly #options: PageOptions;
+  readonly #context: HandlerContext;
   readonly #exchange: Exchange;
   readonly #deadlineMs: number;
   /** No chunk starts after this time. */
@@ -36,26 +30,26 @@ export class ScanPage {
   #scanned: Scanned | undefined;
   #bytes = 0;
 
-  constructor(options: PageOptions, exchange: Exchange, intent: ChunkIntent, format: ItemFormat) {
+  constructor(context: HandlerContext, exchange: Exchange, intent: ChunkIntent, format: ItemFormat) {
     this.#body = new ItemWriter(format);
-    this.#options = options;
+    this.#context = context;
     this.#exchange = exchange;
     this.#intent = intent;
     const { level, timeoutMs } = intent;
-    const nowMs = options.clock.nowMs();
+    const nowMs = context.clock.nowMs();
     this.#deadlineMs = nowMs + timeoutMs;
     this.#lastStartMs = nowMs + (level === undefined ? timeoutMs : Math.min(levelMsMax, timeoutMs / 4));
   }
 
   next(): void {
     const isUrgent = this.#scanned !== undefined;
-    readChunk(this.#options.router, this.#exchange, this.#intent, isUrgent, (outcome, isReduced) =>
+    readChunk(this.#context.router, this.#exchange, this.#intent, isUrgent, (outcome, isReduced) =>
       this.#take(outcome, isReduced),
     );
   }
 
   #take(outcome: ScanOutcome, isReduced: boolean): void {
-    const { clock, nodeName } = this.#options;
+    const { clock, nodeName } = this.#context;
     const earlier = this.#scanned;
     if (outcome.kind === "failed") {
       // As in the router, a failure after the first rows makes the page short.
@@ -91,7 +85,7 @@ export class ScanPage {
 
   #respond(scanned: Scanned): void {
     this.#body.ascii(`],"cursor":${JSON.stringify(cursorOf(scanned.rest))}}`);
-    const head = scannedHead(scanned, this.#options.nodeName);
+    const head = scannedHead(scanned, this.#context.nodeName);
     this.#exchange.respond(
       200,
       `${head}Kvorum-Multiplex: true\r\nContent-Type: application/json\r\n`,

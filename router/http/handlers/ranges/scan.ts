@@ -1,4 +1,4 @@
-import type { RangeDeleteIntent, RangeDeleteOutcome, Router, ScanOutcome } from "#router/routing";
+import type { RangeDeleteIntent, RangeDeleteOutcome, ScanOutcome } from "#router/routing";
 import { invariant } from "#runtime";
 import { authoriseRange } from "../../auth/access.ts";
 import { negotiate, requireType } from "../../request/accept.ts";
@@ -17,25 +17,15 @@ import { cursorOf, readBounds, readKeyRange, readScanned, remainderOf } from "..
 import type { Query } from "../../request/query.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import { ServerExchange } from "../../server/server-exchange.ts";
-import { headOfMany, type NodeName, problemOf, servedHead } from "../failures.ts";
-import {
-  type PurgeOptions,
-  PurgeRequest,
-  purgeCursorAfter,
-  readPurgeCursor,
-  unfinishedPurge,
-} from "./purge.ts";
+import type { HandlerContext } from "../context.ts";
+import { headOfMany, problemOf, servedHead } from "../failures.ts";
+import { PurgeRequest, purgeCursorAfter, readPurgeCursor, unfinishedPurge } from "./purge.ts";
 import { ScanLines } from "./scan-lines.ts";
 import { ScanPage } from "./scan-page.ts";
 
 const types = { page: "application/json", lines: "application/x-ndjson" } as const;
 const readTypes = [types.page, types.lines];
 const pageSize = { limit: 100, maxBytes: 4 * 1024 * 1024 };
-
-export interface ScanOptions extends PurgeOptions {
-  readonly router: Pick<Router, "scan" | "deleteRange" | "purge">;
-  readonly nodeName: NodeName;
-}
 
 /** Whether a scan with this `Accept` header gets a page, and not a stream or an error. */
 export function acceptsPage(accept: string | undefined): boolean {
@@ -44,11 +34,11 @@ export function acceptsPage(accept: string | undefined): boolean {
 
 /** `/v1/scan`: reads a range of keys in order, as a page or as a stream, or deletes the range. */
 export class ScanHandler {
-  readonly #options: ScanOptions;
+  readonly #context: HandlerContext;
   #isClosing = false;
 
-  constructor(options: ScanOptions) {
-    this.#options = options;
+  constructor(context: HandlerContext) {
+    this.#context = context;
   }
 
   /** Makes each running stream end with an error and a cursor from which to resume. */
@@ -77,13 +67,13 @@ export class ScanHandler {
     const spec = { keyspace, range, level, reverse, keysOnly, timeoutMs, isAbandoned, ...freshness };
     if (asLines) {
       invariant(exchange instanceof ServerExchange, "the fast path takes no scan that streams");
-      const options = { ...this.#options, format, isClosing: () => this.#isClosing };
+      const options = { ...this.#context, format, isClosing: () => this.#isClosing };
       new ScanLines(options, exchange, spec, limit ?? Number.POSITIVE_INFINITY).next();
       return;
     }
     const maxBytes = Math.min(pageSize.maxBytes, exchange.account?.sliceBytes ?? Number.POSITIVE_INFINITY);
     const intent = { limit: limit ?? pageSize.limit, maxBytes, ...spec };
-    new ScanPage(this.#options, exchange, intent, format).next();
+    new ScanPage(this.#context, exchange, intent, format).next();
   }
 
   #delete(exchange: Exchange): void {
@@ -96,7 +86,7 @@ export class ScanHandler {
     if (query.take("purge") === true) {
       const keys = readBounds(query);
       authoriseRange(permissions, "admin", keys);
-      purge = new PurgeRequest(this.#options, { keyspace, keys, ...position, timeoutMs });
+      purge = new PurgeRequest(this.#context, { keyspace, keys, ...position, timeoutMs });
       if (position !== undefined) {
         const isHeld = exchange.audit?.holds(() => this.#delete(exchange)) === true;
         return isHeld ? undefined : this.#continuePurge(exchange, purge);
@@ -115,13 +105,13 @@ export class ScanHandler {
       isRebuild: exchange.isRebuild,
       requester: exchange,
     };
-    this.#options.router.deleteRange(intent, (outcome) => {
+    this.#context.router.deleteRange(intent, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       const { deleted, rest, action } = outcome;
       exchange.audit?.note({ count: deleted, action, isPartial: rest !== undefined });
       const isPlain = rest === undefined || (action === undefined && outcome.from === undefined);
       const cursor = isPlain ? cursorOf(rest) : recordedCursorOf(outcome, [rest, outcome.from ?? null]);
-      const head = headOfMany(outcome, this.#options.nodeName);
+      const head = headOfMany(outcome, this.#context.nodeName);
       if (purge === undefined) exchange.json(200, head, { deleted, cursor, ...recordedFields(outcome) });
       else if (rest !== undefined) exchange.json(200, head, { deleted, cursor });
       else {
@@ -144,7 +134,7 @@ export class ScanHandler {
   }
 
   #fail(exchange: Exchange, failure: Extract<ScanOutcome | RangeDeleteOutcome, { kind: "failed" }>): void {
-    exchange.fail(problemOf(failure, servedHead(failure, this.#options.nodeName)));
+    exchange.fail(problemOf(failure, servedHead(failure, this.#context.nodeName)));
   }
 }
 

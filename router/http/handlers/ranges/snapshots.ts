@@ -18,29 +18,23 @@ import { rangeOf } from "../../request/key-range.ts";
 import { OperationFields } from "../../request/operation-fields.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import type { ServerExchange } from "../../server/server-exchange.ts";
-import type { Backend } from "../../server/service.ts";
-import { type NodeName, problemOf, servedHead } from "../failures.ts";
+import type { HandlerContext } from "../context.ts";
+import { problemOf, servedHead } from "../failures.ts";
 
 const ttlMsDefault = 60_000;
 const pageItems = 1_000;
 /** The name under which shards know a snapshot. No id has this form. */
 const cutName = new RegExp(`^[0-9a-f]{${cutNameLength}}$`);
 
-export interface SnapshotOptions {
-  readonly router: Pick<Backend["router"], "snapshots">;
-  readonly cache: Pick<Backend["cache"], "mayBeStale">;
-  readonly nodeName: NodeName;
-}
-
 /**
  * Opens, renews, lists and deletes snapshots. A request with an id needs read access to all that the snapshot
  * covers. The list needs admin access, because an id lets a reader delete the snapshot.
  */
 export class SnapshotHandlers {
-  readonly #options: SnapshotOptions;
+  readonly #context: HandlerContext;
 
-  constructor(options: SnapshotOptions) {
-    this.#options = options;
+  constructor(context: HandlerContext) {
+    this.#context = context;
   }
 
   /** @throws Problem if the request is invalid */
@@ -64,7 +58,7 @@ export class SnapshotHandlers {
         'field "backup": a backup covers whole keyspaces, so omit prefix, start and end',
       );
     const backupOf = isBackup ? fingerprintOf(exchange.permissions) : undefined;
-    const { snapshots } = this.#options.router;
+    const { snapshots } = this.#context.router;
     const owner = shortHashOf(exchange.permissions.principal.name);
     snapshots.open({ ...scope, ttlMs, backupOf, owner, timeoutMs, requester: exchange }, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
@@ -83,7 +77,7 @@ export class SnapshotHandlers {
         "bad_parameter",
         "a renewal takes no fields: the snapshot keeps the TTL that it was opened with",
       );
-    this.#options.router.snapshots.renew(request, (outcome) => {
+    this.#context.router.snapshots.renew(request, (outcome) => {
       if (outcome.kind === "failed") this.#fail(exchange, outcome);
       else exchange.json(200, this.#head, { expires: new Date(outcome.expiresMs).toISOString() });
     });
@@ -91,7 +85,7 @@ export class SnapshotHandlers {
 
   /** @throws Problem if the request is invalid */
   delete(exchange: ServerExchange): void {
-    this.#options.router.snapshots.close(this.#readRequest(exchange), (outcome) =>
+    this.#context.router.snapshots.close(this.#readRequest(exchange), (outcome) =>
       this.#closed(exchange, outcome),
     );
   }
@@ -105,7 +99,7 @@ export class SnapshotHandlers {
     const name = exchange.target.captured["snapshot"] ?? "";
     if (!cutName.test(name)) return this.delete(exchange);
     const request = { timeoutMs: readHead(exchange), requester: exchange };
-    this.#options.router.snapshots.closeNamed(name, request, (outcome) => this.#closed(exchange, outcome));
+    this.#context.router.snapshots.closeNamed(name, request, (outcome) => this.#closed(exchange, outcome));
   }
 
   #closed(exchange: Exchange, outcome: CloseOutcome): void {
@@ -124,7 +118,7 @@ export class SnapshotHandlers {
     if (keyspace !== undefined) keyspacesIn([keyspace]);
     if (after !== "" && !cutName.test(after))
       throw new Problem("bad_parameter", 'parameter "cursor": must be the cursor of a page of snapshots');
-    this.#options.router.snapshots.list({ keyspace, timeoutMs, requester: exchange }, (outcome) => {
+    this.#context.router.snapshots.list({ keyspace, timeoutMs, requester: exchange }, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       const rest = outcome.snapshots.filter(({ name }) => name > after);
       const items = rest.slice(0, pageItems).map((snapshot) => this.#jsonOf(snapshot));
@@ -134,7 +128,7 @@ export class SnapshotHandlers {
   }
 
   #jsonOf({ name, id = name, keyspaces, shards, ...sums }: ListedSnapshot): ApiType<"ListedSnapshot"> {
-    const { start, end } = this.#options.router.snapshots.scopeOf(id)?.range ?? {};
+    const { start, end } = this.#context.router.snapshots.scopeOf(id)?.range ?? {};
     return {
       id,
       name,
@@ -151,21 +145,21 @@ export class SnapshotHandlers {
   #readRequest(exchange: ServerExchange): SnapshotRequest {
     const timeoutMs = readHead(exchange);
     const id = exchange.target.captured["snapshot"] ?? "";
-    const scope = this.#options.router.snapshots.scopeOf(id);
+    const scope = this.#context.router.snapshots.scopeOf(id);
     if (scope === undefined)
       throw new Problem("bad_parameter", "the path does not contain the id of a snapshot");
-    if (scope.keyspaces.includes(undefined) && this.#options.cache.mayBeStale)
+    if (scope.keyspaces.includes(undefined) && this.#context.cache.mayBeStale)
       throw new Problem("unavailable", staleRoutesText);
     authoriseScope(exchange.permissions, scope);
     return { id, timeoutMs, requester: exchange };
   }
 
   get #head(): string {
-    return servedHead({ attempts: 0 }, this.#options.nodeName);
+    return servedHead({ attempts: 0 }, this.#context.nodeName);
   }
 
   #fail(exchange: Exchange, failure: Failure): void {
-    exchange.fail(problemOf(failure, servedHead(failure, this.#options.nodeName)));
+    exchange.fail(problemOf(failure, servedHead(failure, this.#context.nodeName)));
   }
 }
 

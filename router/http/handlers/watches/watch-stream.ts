@@ -118,11 +118,9 @@ export class WatchStream implements WatchListener {
 
   /** An error before the first event is an ordinary error response. A later one becomes the last event. */
   ended(code: Code, detail: string, unavailableShard?: number): void {
-    const retryAfterMs = code === "unavailable" ? { retryAfterMs: 1_000 } : {};
+    const retryAfterMs = code === "unavailable" ? 1_000 : undefined;
     const named = code === "bad_parameter" ? `${this.#options.source}: ${detail}` : detail;
-    this.#fail(
-      new Problem(code, named, { ...retryAfterMs, fields: { unavailable_shard: unavailableShard } }),
-    );
+    this.#fail(new Problem(code, named, { retryAfterMs, fields: { unavailable_shard: unavailableShard } }));
   }
 
   #fail(problem: Problem): void {

@@ -1,6 +1,6 @@
 import { compareBytes, keyAfter, noBytes, prefixEnd } from "#proto";
-import type { KeyRange, Router, WatchIntent } from "#router/routing";
-import { type Cancel, type Clock, Places } from "#runtime";
+import type { KeyRange, WatchIntent } from "#router/routing";
+import { type Cancel, Places } from "#runtime";
 import { Problem } from "../../api/problem.ts";
 import { authoriseRange } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
@@ -8,6 +8,7 @@ import { checkKey, readRequest } from "../../request/data-request.ts";
 import { requirePlace } from "../../request/places.ts";
 import { badParameter, type Query } from "../../request/query.ts";
 import type { Exchange } from "../../server/exchange.ts";
+import type { Backend } from "../../server/service.ts";
 import type { WatchOutput } from "./watch-output.ts";
 import { WatchStream, watchTypes } from "./watch-stream.ts";
 
@@ -18,10 +19,7 @@ const stalledTimeoutMs = 60_000;
 const unreadBytesMax = 64 * 1024 * 1024;
 const types = Object.values(watchTypes);
 
-export interface WatchOptions {
-  readonly router: Pick<Router, "watch">;
-  readonly ownName: string;
-  readonly clock: Clock;
+export interface WatchOptions extends Backend {
   /** The limit of open watches. Default: 5,000. */
   readonly watchesMax?: number | undefined;
 }
@@ -66,7 +64,7 @@ export class WatchHandler {
       type,
       source: typeof lastId === "string" ? "Last-Event-ID" : `parameter "${parameter}"`,
       values,
-      ownName: this.#options.ownName,
+      ownName: this.#options.name,
       clock: this.#options.clock,
       onFull: (isFull) => this.#setBlocked(stream, isFull),
       onEnd: () => {
