@@ -100,6 +100,14 @@ it("counts the lines before an invalid byte, wherever the chunks end", async () 
     );
 });
 
+it("accepts any encoding in a comment only", () => {
+  expect(decodeText("f", Buffer.from("a # josé\r\nb", "latin1"), /#/)).toBe("a # jos\ufffd\nb");
+  expect(decodeText("f", Buffer.from("\ufeffé # é", "utf16le"), /#/)).toBe("é # é");
+  for (const text of ["josé # a", "# josé\rjosé"])
+    expect(() => decodeText("f", Buffer.from(text, "latin1"), /#/)).toThrow("not UTF-8");
+  expect(() => decodeText("f", Buffer.from("a # b", "utf16le"), /#/)).toThrow("a NUL character");
+});
+
 it("decodes a named encoding, unless the file has a byte order mark", async () => {
   const read = async (bytes: Uint8Array, encoding: string) => (await collect([bytes], encoding))[0]?.text;
   expect(await read(Buffer.of(0x80, 0xe9), "windows-1252")).toBe("€é");

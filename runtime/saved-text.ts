@@ -1,8 +1,8 @@
 /**
  * The one reader of text that people save: configuration, tokens, credentials, imports and backups. A byte
  * order mark selects the encoding, as in the Encoding Standard; without one it is the caller's, or UTF-8.
- * Invalid bytes are never replaced, because that would turn different keys into the same one. Lines may end
- * in LF, CRLF or CR. The caller does the I/O.
+ * Invalid bytes outside comments are never replaced, because that would turn different keys into the same
+ * one. Lines may end in LF, CRLF or CR. The caller does the I/O.
  *
  * This file is the entry `#runtime/text`, so that programs that read no text do not load the decoders.
  * @module
@@ -31,13 +31,25 @@ export interface TextLine {
 /**
  * Decodes a whole file.
  * @param file - the name for error messages
+ * @param comment - matches where a comment starts in a line; a comment may be in any encoding
  * @returns the text, with LF between lines and none after the last
  * @throws TextError
  */
-export function decodeText(file: string, bytes: Uint8Array): string {
+export function decodeText(file: string, bytes: Uint8Array, comment?: RegExp): string {
   checkSize(file, bytes);
-  const text = new FileDecoder(file, bytes).decode(bytes, { stream: false });
+  const checked = comment === undefined ? bytes : withValidComments(bytes, comment);
+  const text = new FileDecoder(file, checked).decode(checked, { stream: false });
   return text.split(lineEnding).map(withoutMark).join("\n").replace(/\n$/, "");
+}
+
+/** Replaces the invalid bytes of a file, provided that all of them are in comments. */
+function withValidComments(bytes: Uint8Array, comment: RegExp): Uint8Array {
+  const text = legacyHookDecode(bytes);
+  const isUsable = (line: string): boolean => {
+    const invalidAt = line.indexOf("\ufffd");
+    return invalidAt < 0 || comment.test(line.slice(0, invalidAt));
+  };
+  return text.split(lineEnding).every(isUsable) ? new TextEncoder().encode(text) : bytes;
 }
 
 /**

@@ -27,7 +27,7 @@ export async function parseKeyFile(file: string, bytes: Uint8Array): Promise<Key
   if (isEncrypted(bytes))
     throw new TextError(file, undefined, "is encrypted: pass the key itself, which age -d prints");
   const keys: Key[] = [];
-  for (const [i, line] of decodeText(file, bytes).split("\n").entries()) {
+  for (const [i, line] of decodeText(file, bytes, /#/).split("\n").entries()) {
     const text = line.replace(/#.*/s, "").trim();
     // `age-keygen >> FILE 2>&1` also appends what the program prints for a terminal.
     if (text === "" || text.startsWith("Public key: age1")) continue;

@@ -98,7 +98,8 @@ export function planAdditions(
       own !== undefined && own === zone ? ["nats_prefer"] : [],
     );
     const file = join(dir, path, "nats-server.conf");
-    const text = withNatsUsers(decodeText(file, readFileSync(file)), cluster.name, added.map(natsUserOf));
+    const saved = decodeText(file, readFileSync(file), /#/);
+    const text = withNatsUsers(saved, cluster.name, added.map(natsUserOf));
     if (text === undefined) unchanged.push(file);
     else edit(`${path}/nats-server.conf`, `${text}\n`);
   }

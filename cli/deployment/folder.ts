@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { parseTokenLines } from "#proto";
+import { parseTokenLines, tokenComment } from "#proto";
 import { decodePem, decodeText } from "#runtime/text";
 import { certificatesOf } from "#transport";
 import { parseConfigFile } from "../args/config-file.ts";
@@ -175,7 +175,7 @@ export function readCluster(dir: string): Cluster {
     authority,
     trusted: readAuthorities(join(dir, "ca.pem")),
     routeSecret,
-    tokens: `${decodeText(tokenFile, readFileSync(tokenFile)).trimEnd()}\n`,
+    tokens: `${decodeText(tokenFile, readFileSync(tokenFile), tokenComment).trimEnd()}\n`,
     settings: Object.fromEntries(
       Object.entries(first.keys).filter(([key]) => !uninheritedKeys.includes(key)),
     ),

@@ -26,6 +26,10 @@ it.each([
   { name: "CR line endings", content: clean.replaceAll("\n", "\r") },
   { name: "an indented comment, which is no token", content: `  # admin\n${clean}` },
   { name: "comments after the fields", content: "one admin # ops team\ntwo read a/ #ci\n" },
+  {
+    name: "Windows-1252 in comments",
+    content: Buffer.from("# José\none admin # Zoë\ntwo read a/", "latin1"),
+  },
 ])("a token file with $name equals the clean one", async ({ content }) => {
   const { tokens } = await readCredentials({ logger, tokenFile: fileOf("tokens", content) });
   expect(tokens).toHaveLength(2);

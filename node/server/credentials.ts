@@ -1,5 +1,6 @@
 import { readFile } from "node:fs/promises";
 import { createSecureContext } from "node:tls";
+import { tokenComment } from "#proto";
 import { parseTokenFile, type TlsIdentity, type TokenRule } from "#router/http";
 import type { Logger } from "#runtime";
 import { decodePem, decodeText } from "#runtime/text";
@@ -68,7 +69,7 @@ function tlsProblem(files: TlsFiles, tls: TlsIdentity, wallMs: number): string |
 }
 
 async function readTokens(path: string, read: Read): Promise<TokenRule[]> {
-  const rules = parseTokenFile(decodeText(path, await read(path)));
+  const rules = parseTokenFile(decodeText(path, await read(path), tokenComment));
   if (typeof rules === "string") throw new Error(`the token file ${path}: ${rules}`);
   return rules;
 }

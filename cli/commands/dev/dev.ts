@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { parseTokenLines } from "#proto";
+import { parseTokenLines, tokenComment } from "#proto";
 import { decodeText } from "#runtime/text";
 import { startNatsServer } from "#transport";
 import { type Action, withActions } from "../../args/actions.ts";
@@ -105,7 +105,7 @@ function dataDirOf(values: Values): string | undefined {
 function adminToken(path: string): string {
   let text: string;
   try {
-    text = decodeText(path, readFileSync(path));
+    text = decodeText(path, readFileSync(path), tokenComment);
   } catch (error) {
     throw new UsageError(`--token-file: ${error instanceof Error ? error.message : String(error)}`);
   }

@@ -106,7 +106,7 @@ async function readKeys({ values }: Context): Promise<string | undefined> {
   try {
     const bytes = readFileSync(path);
     await parseKeyFile(path, bytes);
-    return `${decodeText(path, bytes).trimEnd()}\n`;
+    return `${decodeText(path, bytes, /#/).trimEnd()}\n`;
   } catch (error) {
     throw error instanceof Error ? new UsageError(`--${encryptionKeyFile.flag}: ${error.message}`) : error;
   }
