@@ -3,6 +3,7 @@
  * of the reserve.
  * @module
  */
+import { addCount } from "./maps.ts";
 
 /** The size of a reserve, as a fraction of its limit. */
 export const reserveShare: number = 1 / 4;
@@ -34,7 +35,7 @@ export class Places {
   rejectionOf(principal: string): string | undefined {
     const limit = this.#limit;
     const count = this.#count;
-    const own = this.#heldBy(principal);
+    const own = this.#byPrincipal.get(principal) ?? 0;
     if (count < limit || fitsReserve(limit, count, own, 1)) return undefined;
     return `${count} ${this.#state} on this node, ${own} of them for ${principal}; the limit is ${limit}`;
   }
@@ -52,14 +53,8 @@ export class Places {
     };
   }
 
-  #heldBy(principal: string): number {
-    return this.#byPrincipal.get(principal) ?? 0;
-  }
-
   #add(principal: string, change: number): void {
-    const own = this.#heldBy(principal) + change;
     this.#count += change;
-    if (own === 0) this.#byPrincipal.delete(principal);
-    else this.#byPrincipal.set(principal, own);
+    addCount(this.#byPrincipal, principal, change);
   }
 }

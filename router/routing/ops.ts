@@ -37,19 +37,10 @@ const none = [] as const;
  */
 export function executeOps(
   router: Pick<Router, "read" | "execute">,
-  {
-    keyspace,
-    ops,
-    timeoutMs,
-    id,
-    client,
-    attribution,
-    isRebuild,
-    requester,
-    freshness = linearizable,
-  }: OpsRequest,
+  request: OpsRequest,
   done: (outcome: OpOutcome, index: number) => void,
 ): void {
+  const { keyspace, ops, timeoutMs, requester, freshness = linearizable } = request;
   const first = ops[0];
   if (first !== undefined && ops.every(({ kind }) => kind === "get")) {
     const other = ops.findIndex(({ key }) => key !== first.key && !equalBytes(key, first.key));
@@ -66,23 +57,15 @@ export function executeOps(
     router.read({ keyspace, key: first.key, timeoutMs, ...freshness, requester }, onRead, shared);
     return;
   }
+  const { id, client, attribution, isRebuild } = request;
   const txn = { if: none, then: ops, else: none, mode: "independent" } as const;
   router.execute({ keyspace, txn, timeoutMs, id, client, attribution, isRebuild, requester }, (outcome) => {
     const isRejected = rejectedAmong(outcome, ops) ?? rejectedByStandby(outcome, ops);
     if (isRejected !== undefined) {
       const others = ops.flatMap((op, i) => (isRejected(op) ? [] : [i]));
-      const request = {
-        keyspace,
-        ops: ops.filter((op) => !isRejected(op)),
-        timeoutMs,
-        id,
-        client,
-        attribution,
-        isRebuild,
-        requester,
-      };
+      const rest = { ...request, ops: ops.filter((op) => !isRejected(op)), freshness: linearizable };
       for (const [i, op] of ops.entries()) if (isRejected(op)) done(outcomeOfOp(outcome, i), i);
-      executeOps(router, request, (own, i) => done(own, others[i] ?? 0));
+      executeOps(router, rest, (own, i) => done(own, others[i] ?? 0));
       return;
     }
     for (let i = 0; i < ops.length; i++) done(outcomeOfOp(outcome, i), i);
@@ -119,19 +102,10 @@ export function executeInBulk(
 ): void {
   const deadlineMs = clock.nowMs() + timeoutMs;
   const command = (txn: Txn): Procedure<TxnOutcome> =>
-    wait((executed) =>
-      router.execute(
-        {
-          keyspace,
-          txn,
-          attribution,
-          isRebuild,
-          requester,
-          timeoutMs: Math.max(1, deadlineMs - clock.nowMs()),
-        },
-        executed,
-      ),
-    );
+    wait((executed) => {
+      const leftMs = Math.max(1, deadlineMs - clock.nowMs());
+      router.execute({ keyspace, txn, attribution, isRebuild, requester, timeoutMs: leftMs }, executed);
+    });
   run(writeByShard(cache, keyspace, ops, command), (outcomes) => {
     for (const { ops: some, outcome } of isFailure(outcomes) ? [{ ops, outcome: outcomes }] : outcomes)
       for (const [i, op] of some.entries()) done(outcomeOfOp(outcome, i), op);

@@ -2,9 +2,7 @@ import {
   type AdminRequest,
   type Code,
   type GroupId,
-  keyAfter,
   type NodeId,
-  noBytes,
   previousClusterVersion,
   type TxnResolver,
   timeMicrosMax,
@@ -36,17 +34,17 @@ import { TimerWheel } from "./core/calls/timer-wheel.ts";
 import type { CallTiming } from "./core/calls/timing.ts";
 import { payloadBytes, WriteCall } from "./core/calls/write-call.ts";
 import {
-  emptyRouterStats,
   type Failure,
   failureOf,
   type RangeDeleteOutcome,
   type ReadOutcome,
-  type RouterStats,
+  RouterStats,
   type ScanOutcome,
   type TxnOutcome,
   tooBusy,
 } from "./core/outcome.ts";
 import { isFailure, run } from "./core/procedure.ts";
+import { allKeys, rangeOfKey } from "./core/routes/key-ranges.ts";
 import { KeyspaceLookup } from "./core/routes/keyspace-lookup.ts";
 import type { RouteCache } from "./core/routes/route-cache.ts";
 import { encodedIn, type KeyRange, type KeyspaceRoutes } from "./core/routes/route-map.ts";
@@ -128,7 +126,7 @@ export interface DumpIntent extends PartIntent {
  * `done` is called exactly once per request. It is called synchronously only if nothing was sent.
  */
 export class Router {
-  readonly stats: RouterStats = emptyRouterStats();
+  readonly stats: RouterStats = new RouterStats();
   readonly load: RouterLoad = { isSaturated: false, routedOperations: 0 };
   readonly clusterVersion: () => number;
   readonly snapshots: Snapshots;
@@ -293,7 +291,7 @@ export class Router {
     this.#admit(intent, bytes, done, (keyspace, timeoutMs, permit) => {
       if (
         (intent.snapshot !== undefined || intent.at !== undefined) &&
-        this.#rejectsRead(intent, keyspace, { start: key, end: keyAfter(key) }, permit, done)
+        this.#rejectsRead(intent, keyspace, rangeOfKey(key), permit, done)
       )
         return;
       new ReadCall(this.context, keyspace, key, intent, timeoutMs, permit, done).advance();
@@ -341,7 +339,7 @@ export class Router {
     this.stats.scans++;
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs, permit) => {
       const { snapshot, at, start } = intent;
-      const range = { start: noBytes, end: noBytes };
+      const range = allKeys;
       if (snapshot === undefined && at === undefined)
         new DumpCall(this.context, keyspace, start, timeoutMs, permit, done).advance();
       else if (!this.#rejectsRead(intent, keyspace, range, permit, done)) {

@@ -11,6 +11,7 @@ import {
   rowsOf,
   scannedRows,
 } from "./merged-rows.ts";
+import { OpBatch } from "./op-batch.ts";
 import { SortedMap } from "./sorted-map.ts";
 
 /** Sorting a family's changes costs about as much as this many scans that visit them all. */
@@ -49,9 +50,7 @@ export class OverlayBatch implements Batch {
   readBytes = 0;
   readonly #engine: Engine;
   /** All changes. A family is indexed only when it is read, because most never are. */
-  readonly #families: Family[] = [];
-  readonly #keys: Uint8Array[] = [];
-  readonly #values: (Uint8Array | undefined)[] = [];
+  readonly #changes = new OpBatch();
   readonly #indexes: { [F in Family]?: Index } = {};
   /** The engine's pages that `preloadPage` has read, without the batch's changes. */
   #pages: Map<string, Rows> | undefined;
@@ -72,18 +71,12 @@ export class OverlayBatch implements Batch {
 
   put(family: Family, key: Uint8Array, value: Uint8Array): void {
     this.batch.put(family, key, value);
-    this.#record(family, key, value);
+    this.#changes.put(family, key, value);
   }
 
   delete(family: Family, key: Uint8Array): void {
     this.batch.delete(family, key);
-    this.#record(family, key, undefined);
-  }
-
-  #record(family: Family, key: Uint8Array, value: Uint8Array | undefined): void {
-    this.#families.push(family);
-    this.#keys.push(key);
-    this.#values.push(value);
+    this.#changes.delete(family, key);
   }
 
   #indexOf(family: Family): Index {
@@ -96,11 +89,12 @@ export class OverlayBatch implements Batch {
       sorted: undefined,
     };
     const index = this.#indexes[family];
-    for (; index.count < this.#keys.length; index.count++) {
-      if (this.#families[index.count] !== family) continue;
-      const key = this.#keys[index.count] as Uint8Array;
+    const { families, keys, values } = this.#changes;
+    for (; index.count < keys.length; index.count++) {
+      if (families[index.count] !== family) continue;
+      const key = keys[index.count] as Uint8Array;
       const text = keyText(key);
-      const change = { text, key, value: this.#values[index.count] };
+      const change = { text, key, value: values[index.count] };
       index.changes.set(text, change);
       index.sorted?.set(text, change);
     }

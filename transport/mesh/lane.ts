@@ -1,27 +1,17 @@
-import type { Address, BootId, ClusterId } from "#proto";
-import type { Clock } from "#runtime";
+import type { Address } from "#proto";
 import type { Wire, WireHandler } from "../wire.ts";
 import type { TransportLimits } from "./limits.ts";
-import type { LineageCheck } from "./lineage.ts";
 import { Link, type LinkContext } from "./link.ts";
-import type { TransportStats } from "./stats.ts";
 import { inboxSubject, isAddress, type LaneName, packetSubject } from "./subjects.ts";
 
 /** A source that has sent nothing for this long loses its share of the receive window. */
 const idleAfterMs = 60_000;
 const fragmentsAgeMsMax = 5_000;
 
-export interface LaneOptions {
+export interface LaneOptions extends Omit<LinkContext, "isSaturated" | "grantBytes" | "totalSent"> {
   readonly name: LaneName;
   readonly clusterName: string;
-  readonly clusterId: ClusterId;
   readonly self: Address;
-  readonly boot: BootId;
-  readonly wire: Wire;
-  readonly stats: TransportStats;
-  readonly clock: Clock;
-  readonly lineage: LineageCheck | undefined;
-  readonly limits: TransportLimits;
 }
 
 /** One connection of a mesh (`main` or `bulk`), with a `Link` for each peer that uses it. */
@@ -40,18 +30,7 @@ export class Lane {
     this.name = options.name;
     this.wire = options.wire;
     this.#options = options;
-    this.#context = {
-      cluster: options.clusterId,
-      boot: options.boot,
-      wire: options.wire,
-      stats: options.stats,
-      clock: options.clock,
-      lineage: options.lineage,
-      limits: options.limits,
-      grantBytes: options.limits.windowBytes,
-      totalSent: 0,
-      isSaturated: false,
-    };
+    this.#context = { ...options, grantBytes: options.limits.windowBytes, totalSent: 0, isSaturated: false };
     this.#shareWindow(0);
   }
 

@@ -19,7 +19,7 @@ import {
   readMessages,
 } from "./packet.ts";
 import { type AbsenceRule, type Doubt, PeerTable } from "./peers.ts";
-import { type DropReason, emptyStats, type TransportStats } from "./stats.ts";
+import { type DropReason, TransportStats } from "./stats.ts";
 import { isAddress, type LaneName, sourceOf } from "./subjects.ts";
 
 export interface MeshOptions {
@@ -66,7 +66,7 @@ const dropLogEveryMs = 1_000;
  */
 export class Mesh implements Transport {
   readonly self: Address;
-  readonly stats: TransportStats = emptyStats();
+  readonly stats: TransportStats = new TransportStats();
   readonly #sender: Sender;
   readonly #options: MeshOptions;
   readonly #clock: Clock;
@@ -129,7 +129,7 @@ export class Mesh implements Transport {
     return new Lane({
       name,
       clusterName,
-      clusterId,
+      cluster: clusterId,
       self,
       boot,
       wire,
@@ -301,9 +301,13 @@ export class Mesh implements Transport {
     try {
       run();
     } catch (error) {
-      this.stats.dropped.handler_threw++;
-      reportException(this.#logger, "transport", { err: error, from, what }, "a transport handler threw");
+      this.#onHandlerError(error, what, from);
     }
+  }
+
+  #onHandlerError(err: unknown, what: string, from: Address): void {
+    this.stats.dropped.handler_threw++;
+    reportException(this.#logger, "transport", { err, from, what }, "a transport handler threw");
   }
 
   // ---- Receiving
@@ -412,13 +416,7 @@ export class Mesh implements Transport {
     try {
       handler(sender, body);
     } catch (error) {
-      this.stats.dropped.handler_threw++;
-      reportException(
-        this.#logger,
-        "transport",
-        { err: error, from: sender.address, what: channel },
-        "a transport handler threw",
-      );
+      this.#onHandlerError(error, channel, sender.address);
     }
   }
 

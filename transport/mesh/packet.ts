@@ -32,7 +32,7 @@ export const flagJoin = 8;
 export const flagNotice = 16;
 /** The source has a `LineageCheck` and reads `syncPointVersion`. */
 export const flagLineage = 32;
-/** The source has no CPU time for further reads. A hint for routers, which releases up to 0.9.0 ignore. */
+/** The source has no CPU time for further reads. A hint for routers. */
 export const flagSaturated = 64;
 
 export const syncPointBytes = 12;

@@ -24,61 +24,39 @@ export type DropReason =
   | "handler_threw";
 
 /** Counters since the creation of a mesh, exported as metrics. Byte counts include packet headers. */
-export interface TransportStats {
-  packetsSent: number;
-  packetsReceived: number;
-  bytesSent: number;
-  bytesReceived: number;
-  messagesSent: number;
-  messagesReceived: number;
+export class TransportStats {
+  packetsSent = 0;
+  packetsReceived = 0;
+  bytesSent = 0;
+  bytesReceived = 0;
+  messagesSent = 0;
+  messagesReceived = 0;
   /** Messages that this node sent to itself, bypassing the network. */
-  messagesLocal: number;
-  heartbeatsSent: number;
-  heartbeatsReceived: number;
+  messagesLocal = 0;
+  heartbeatsSent = 0;
+  heartbeatsReceived = 0;
   /** Packets that carry only an acknowledgement or a probe. */
-  acksSent: number;
-  fragmentsSent: number;
-  fragmentsReceived: number;
-  packetsReassembled: number;
+  acksSent = 0;
+  fragmentsSent = 0;
+  fragmentsReceived = 0;
+  packetsReassembled = 0;
   /** Messages rejected because the window to their destination was full (R28). */
-  windowStalls: number;
+  windowStalls = 0;
   /** Messages that were still queued when the connection was lost. */
-  lostOnDisconnect: number;
-  noRespondersReceived: number;
-  readonly dropped: Record<DropReason, number>;
-}
-
-export function emptyStats(): TransportStats {
-  return {
-    packetsSent: 0,
-    packetsReceived: 0,
-    bytesSent: 0,
-    bytesReceived: 0,
-    messagesSent: 0,
-    messagesReceived: 0,
-    messagesLocal: 0,
-    heartbeatsSent: 0,
-    heartbeatsReceived: 0,
-    acksSent: 0,
-    fragmentsSent: 0,
-    fragmentsReceived: 0,
-    packetsReassembled: 0,
-    windowStalls: 0,
-    lostOnDisconnect: 0,
-    noRespondersReceived: 0,
-    dropped: {
-      version: 0,
-      cluster: 0,
-      destination: 0,
-      malformed: 0,
-      stale_boot: 0,
-      unverified_boot: 0,
-      other_process: 0,
-      stale_response: 0,
-      unknown_channel: 0,
-      unhandled: 0,
-      reassembly: 0,
-      handler_threw: 0,
-    },
+  lostOnDisconnect = 0;
+  noRespondersReceived = 0;
+  readonly dropped: Record<DropReason, number> = {
+    version: 0,
+    cluster: 0,
+    destination: 0,
+    malformed: 0,
+    stale_boot: 0,
+    unverified_boot: 0,
+    other_process: 0,
+    stale_response: 0,
+    unknown_channel: 0,
+    unhandled: 0,
+    reassembly: 0,
+    handler_threw: 0,
   };
 }

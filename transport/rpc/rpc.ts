@@ -1,11 +1,11 @@
 import { type Address, type BootId, type ByteWriter, readU32 } from "#proto";
-import type { Cancel, Clock, Logger } from "#runtime";
+import { type Cancel, type Clock, type Logger, setNewest } from "#runtime";
 import type { Sender, Transport, TransportEvent } from "../transport.ts";
 import { RpcClient } from "./client.ts";
 import { tagOf } from "./frames.ts";
 import { Request } from "./request.ts";
 import { type RequestHandler, RpcServer } from "./server.ts";
-import { emptyRpcStats, type RpcFailure, type RpcStats } from "./stats.ts";
+import { type RpcFailure, RpcStats } from "./stats.ts";
 
 export type RpcResult =
   /** `body` is a view that may pin a larger buffer. */
@@ -30,6 +30,7 @@ export interface RpcOptions {
   readonly logger: Logger;
 }
 
+/** Each new router process has a new address, so the oldest boot ids are evicted. */
 const bootsMax = 4_096;
 /** Minimum interval between log lines about malformed messages. */
 const malformedLogEveryMs = 1_000;
@@ -42,7 +43,7 @@ const malformedLogEveryMs = 1_000;
  * writes. `call` and `serve` work with byte arrays and timeouts, and carry everything else.
  */
 export class Rpc {
-  readonly stats: RpcStats = emptyRpcStats();
+  readonly stats: RpcStats = new RpcStats();
   readonly #transport: Transport;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -148,7 +149,7 @@ export class Rpc {
     } else if (event.kind === "peer_up") {
       const { address, boot } = event.peer;
       const before = this.#boots.get(address);
-      this.#recordBoot(address, boot);
+      setNewest(this.#boots, address, boot, bootsMax);
       if (before === undefined || before === boot) return;
       this.#server.replaced(address);
       this.#abort("unreachable", (to) => to === address);
@@ -159,17 +160,6 @@ export class Rpc {
   #abort(reason: RpcFailure, matches: (to: Address) => boolean): void {
     this.#server.forget(matches);
     this.#client.failAll(reason, matches);
-  }
-
-  /** Evicts the oldest entry at the limit, because each new router process has a new address. */
-  #recordBoot(address: Address, boot: BootId): void {
-    this.#boots.delete(address);
-    this.#boots.set(address, boot);
-    if (this.#boots.size <= bootsMax) return;
-    for (const oldest of this.#boots.keys()) {
-      this.#boots.delete(oldest);
-      return;
-    }
   }
 
   #malformed(from: Sender): void {

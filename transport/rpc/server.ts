@@ -1,5 +1,5 @@
 import { type Address, type BootId, type ByteWriter, ProtocolError, readU32 } from "#proto";
-import { invariant, type Logger, reportException } from "#runtime";
+import { invariant, type Logger, reportException, setNewest } from "#runtime";
 import type { Sender, Transport } from "../transport.ts";
 import {
   FrameWriter,
@@ -149,13 +149,7 @@ export class RpcServer {
     if (known !== undefined && known.boot === from.boot) return known;
     this.replaced(from.address);
     const responder = new BatchingResponder(from, (to, bytes) => this.#begin(to, bytes));
-    this.#responders.set(from.address, responder);
-    if (this.#responders.size > respondersMax) {
-      for (const oldest of this.#responders.keys()) {
-        this.#responders.delete(oldest);
-        break;
-      }
-    }
+    setNewest(this.#responders, from.address, responder, respondersMax);
     return responder;
   }
 

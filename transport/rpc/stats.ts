@@ -10,28 +10,21 @@ export type RpcFailure =
   /** The request exceeds `maxMessageBytes`. A retry cannot succeed. */
   | "too_large";
 
-export interface RpcStats {
-  calls: number;
-  answered: number;
-  readonly failed: Record<RpcFailure, number>;
-  served: number;
-  /** Responses to a completed or unknown request, from the wrong peer, or with an unknown status. */
-  unknownResponses: number;
-  /** Responses that could not be sent. */
-  responsesLost: number;
-  unservedRequests: number;
-  malformed: number;
-}
-
-export function emptyRpcStats(): RpcStats {
-  return {
-    calls: 0,
-    answered: 0,
-    failed: { timeout: 0, unreachable: 0, too_busy: 0, disconnected: 0, too_large: 0 },
-    served: 0,
-    unknownResponses: 0,
-    responsesLost: 0,
-    unservedRequests: 0,
-    malformed: 0,
+export class RpcStats {
+  calls = 0;
+  answered = 0;
+  readonly failed: Record<RpcFailure, number> = {
+    timeout: 0,
+    unreachable: 0,
+    too_busy: 0,
+    disconnected: 0,
+    too_large: 0,
   };
+  served = 0;
+  /** Responses to a completed or unknown request, from the wrong peer, or with an unknown status. */
+  unknownResponses = 0;
+  /** Responses that could not be sent. */
+  responsesLost = 0;
+  unservedRequests = 0;
+  malformed = 0;
 }

@@ -118,62 +118,36 @@ export type RangeDeleteOutcome =
   | Failure;
 
 /** Counters. The field names become metric names, so they must not change. */
-export interface RouterStats {
-  writes: number;
-  reads: number;
-  scans: number;
-  admin: number;
-  watches: number;
+export class RouterStats {
+  writes = 0;
+  reads = 0;
+  scans = 0;
+  admin = 0;
+  watches = 0;
   /** RPCs to shards, first attempts included. */
-  attempts: number;
+  attempts = 0;
   /** Reads sent to a second replica because the first did not respond in time. */
-  hedges: number;
+  hedges = 0;
   /** Leader probes: writes sent to a replica that may not be the leader. */
-  scouts: number;
+  scouts = 0;
   /** Requests forwarded for routers that cannot reach the leader. */
-  relayed: number;
-  redirects: number;
-  epochMismatches: number;
+  relayed = 0;
+  redirects = 0;
+  epochMismatches = 0;
   /** Writes proposed again with a new deadline because the shard's clock was ahead (R23). */
-  deadlinesRenewed: number;
-  staleFallbacks: number;
-  tooBusy: number;
-  unavailable: number;
-  timeouts: number;
+  deadlinesRenewed = 0;
+  staleFallbacks = 0;
+  tooBusy = 0;
+  unavailable = 0;
+  timeouts = 0;
   /** Failed writes that may have been applied. */
-  unknownOutcomes: number;
-  malformed: number;
+  unknownOutcomes = 0;
+  malformed = 0;
   /** Transactions run by two-phase commit. */
-  crossShardTxns: number;
+  crossShardTxns = 0;
   /** Their tries that were given up because of a lock. */
-  txnConflicts: number;
-  contention: number;
-}
-
-export function emptyRouterStats(): RouterStats {
-  return {
-    writes: 0,
-    reads: 0,
-    scans: 0,
-    admin: 0,
-    watches: 0,
-    attempts: 0,
-    hedges: 0,
-    scouts: 0,
-    relayed: 0,
-    redirects: 0,
-    epochMismatches: 0,
-    deadlinesRenewed: 0,
-    staleFallbacks: 0,
-    tooBusy: 0,
-    unavailable: 0,
-    timeouts: 0,
-    unknownOutcomes: 0,
-    malformed: 0,
-    crossShardTxns: 0,
-    txnConflicts: 0,
-    contention: 0,
-  };
+  txnConflicts = 0;
+  contention = 0;
 }
 
 export const snapshotGoneText =

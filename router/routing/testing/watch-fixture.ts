@@ -27,10 +27,10 @@ import {
   type ShardDescriptor,
 } from "#proto";
 import { type Random, silentLogger } from "#runtime";
+import { commonRange, hullOf } from "../core/routes/key-ranges.ts";
 import { RouteCache } from "../core/routes/route-cache.ts";
 import type { KeyRange } from "../core/routes/route-map.ts";
 import type { WatchEvent } from "../data/watch/base-watch.ts";
-import { commonRange, hullOf } from "../data/watch/selection.ts";
 import type { WatchIntent } from "../data/watch/watches.ts";
 import { Router, type RouterOptions } from "../router.ts";
 import { Fixture, type SentCall, table } from "./fixture.ts";

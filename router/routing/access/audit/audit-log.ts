@@ -1,5 +1,5 @@
 import { type AuditEntry, type AuditType, auditTypes, formatTime } from "#proto";
-import type { Cancel, Clock, Logger, Random } from "#runtime";
+import { type Cancel, type Clock, type Logger, type Random, setNewest } from "#runtime";
 import type { Admin } from "../../core/calls/admin-call.ts";
 import { AuditOutbox } from "./outbox.ts";
 
@@ -170,10 +170,7 @@ export class AuditLog {
   #keep(trail: AuditTrail): void {
     if (trail.series === undefined) return;
     trail.usedMs = this.#options.clock.nowMs();
-    this.#series.delete(trail.series);
-    this.#series.set(trail.series, trail);
-    const [oldest = ""] = this.#series.keys();
-    if (this.#series.size > seriesMax) this.#series.delete(oldest);
+    setNewest(this.#series, trail.series, trail, seriesMax);
   }
 
   #entryOf(event: AuditEvent): AuditEntry {

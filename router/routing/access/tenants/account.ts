@@ -30,21 +30,21 @@ export interface AccountedRequest extends SharedRequest {
 }
 
 /** What a principal has used in this process. The counters never decrease. */
-export interface Usage {
+export class Usage {
   /** Requests that were started. */
-  requests: number;
+  requests = 0;
   /** Like `requests`, but a batch, a transaction or a command on several keys counts once per operation. */
-  operations: number;
+  operations = 0;
   /** The bodies of requests, and Redis commands. */
-  bytesIn: number;
+  bytesIn = 0;
   /** The bodies of responses, streams included, and Redis replies. */
-  bytesOut: number;
+  bytesOut = 0;
   /** Requests that were rejected for a rate. */
-  throttled: number;
+  throttled = 0;
   /** Requests and chunks of scans that had to wait for the principal's share. */
-  held: number;
+  held = 0;
   /** Requests that were rejected for the principal's share. */
-  shed: number;
+  shed = 0;
 }
 
 /**
@@ -53,15 +53,7 @@ export interface Usage {
  */
 export class Account {
   readonly name: string;
-  readonly usage: Usage = {
-    requests: 0,
-    operations: 0,
-    bytesIn: 0,
-    bytesOut: 0,
-    throttled: 0,
-    held: 0,
-    shed: 0,
-  };
+  readonly usage: Usage = new Usage();
   /** Requests that were started and are not complete. */
   inFlight = 0;
   /** Present while the principal has a rate. */

@@ -1,12 +1,5 @@
-import {
-  addressOf,
-  ProtocolError,
-  type RatePart,
-  rateDemandsCodec,
-  ratePartsCodec,
-  ratesMethod,
-} from "#proto";
-import type { Cancel, Clock } from "#runtime";
+import { addressOf, type RatePart, rateDemandsCodec, ratePartsCodec, ratesMethod, tryDecode } from "#proto";
+import { type Clock, EarliestTimer } from "#runtime";
 import type { Rpc, RpcResult } from "#transport";
 import type { RouteCache } from "../../core/routes/route-cache.ts";
 import type { Limiter } from "./limiter.ts";
@@ -29,44 +22,34 @@ export interface ReporterOptions {
 export class DemandReporter {
   readonly #options: ReporterOptions;
   readonly #active = new Set<Limiter>();
-  #next: { readonly atMs: number; readonly cancel: Cancel } | undefined;
+  readonly #timer: EarliestTimer;
   #rounds = 0;
   /** The latest round that has a response. Responses to earlier ones are outdated. */
   #assignedRound = 0;
-  #isClosed = false;
 
   constructor(options: ReporterOptions) {
     this.#options = options;
+    this.#timer = new EarliestTimer(options.clock, () => this.#report());
   }
 
   readonly add = (limiter: Limiter): void => {
     this.#active.add(limiter);
-    this.#reportWithin(firstReportMs);
+    this.#timer.schedule(firstReportMs);
   };
 
   close(): void {
-    this.#isClosed = true;
-    this.#next?.cancel();
-  }
-
-  #reportWithin(delayMs: number): void {
-    const { clock } = this.#options;
-    const atMs = clock.nowMs() + delayMs;
-    if (this.#isClosed || (this.#next !== undefined && this.#next.atMs <= atMs)) return;
-    this.#next?.cancel();
-    this.#next = { atMs, cancel: clock.after(delayMs, () => this.#report()) };
+    this.#timer.close();
   }
 
   #report(): void {
     const { clock, rpc, cache } = this.#options;
-    this.#next = undefined;
     const demands = [...this.#active].flatMap((limiter) => {
       const demand = limiter.demand(clock.nowMs());
       if (demand === undefined) this.#active.delete(limiter);
       return demand ?? [];
     });
     if (demands.length === 0) return;
-    this.#reportWithin(intervalMs);
+    this.#timer.schedule(intervalMs);
     const limiters = [...this.#active];
     const body = rateDemandsCodec.encode({ demands });
     const round = ++this.#rounds;
@@ -74,7 +57,7 @@ export class DemandReporter {
     const best: RatePart[] = [];
     let failures = 0;
     const take = (result: RpcResult): void => {
-      const parts = partsOf(result);
+      const parts = result.ok ? tryDecode(ratePartsCodec.decode, result.body)?.parts : undefined;
       if (parts === undefined) {
         failures += 1;
         if (failures === members.length)
@@ -92,14 +75,5 @@ export class DemandReporter {
       }
     };
     for (const member of members) rpc.call(addressOf(member), ratesMethod, body, timeoutMs, take);
-  }
-}
-
-function partsOf(result: RpcResult): readonly RatePart[] | undefined {
-  try {
-    return result.ok ? ratePartsCodec.decode(result.body).parts : undefined;
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined;
-    throw error;
   }
 }

@@ -1,5 +1,5 @@
 import { latin1Of } from "#proto";
-import { type Cancel, type Clock, type Job, type Permit, WorkQueue } from "#runtime";
+import { type Cancel, type Clock, type Job, type Permit, setNewest, WorkQueue } from "#runtime";
 import type { Requested, Requester, RouterLimits } from "../calls/in-flight.ts";
 import { type Failure, failureOf, type RouterStats, tooBusy } from "../outcome.ts";
 
@@ -172,11 +172,8 @@ export class ReadAdmission {
   #learn(subject: string, bytes: number): void {
     const subjects = this.#largeSubjects;
     const recentBytes = nextEstimate(subjects.get(subject) ?? 0, bytes);
-    subjects.delete(subject);
-    if (recentBytes <= largeBytesMin) return;
-    subjects.set(subject, recentBytes);
-    const [oldest] = subjects.keys();
-    if (subjects.size > subjectsMax && oldest !== undefined) subjects.delete(oldest);
+    if (recentBytes > largeBytesMin) setNewest(subjects, subject, recentBytes, subjectsMax);
+    else subjects.delete(subject);
   }
 }
 

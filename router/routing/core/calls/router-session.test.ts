@@ -18,7 +18,6 @@ it("R23: the lowest unanswered number is the least that is open, or the next one
           if (closed !== undefined) session.close(closed);
         }
         expect(session.lowestUnanswered).toBe(open.length === 0 ? next : Math.min(...open));
-        expect(session.unanswered).toBe(open.length);
       }
     }),
   );

@@ -20,10 +20,6 @@ export class RouterSession {
     return this.#lowest;
   }
 
-  get unanswered(): number {
-    return this.#next - this.#lowest - this.#completed.size;
-  }
-
   open(): number {
     return this.#next++;
   }

@@ -1,5 +1,5 @@
 import { type AdminRequest, keyspaceListTrustMs } from "#proto";
-import type { Clock } from "#runtime";
+import { type Clock, Waiters } from "#runtime";
 import type { Admin } from "../calls/admin-call.ts";
 import { type Procedure, wait } from "../procedure.ts";
 
@@ -18,7 +18,7 @@ type Listing =
 export class KeyspaceList {
   readonly #clock: Clock;
   readonly #admin: Admin;
-  readonly #waiting = new Set<() => void>();
+  readonly #waiting: Waiters;
   #last: { readonly listing: Listing; trustedUntilMs: number } | undefined;
   #isRequesting = false;
   /** The first call of `distrust` since the last request was sent. */
@@ -27,6 +27,7 @@ export class KeyspaceList {
   constructor(clock: Clock, admin: Admin) {
     this.#clock = clock;
     this.#admin = admin;
+    this.#waiting = new Waiters(clock);
   }
 
   /** The last result, if it has every keyspace whose creation was acknowledged before `atMs` (R100). */
@@ -44,13 +45,7 @@ export class KeyspaceList {
   /** Sends a request unless one is in flight, and waits for the next result, at most for `waitMs`. */
   request(waitMs: number): Procedure {
     return wait((done) => {
-      const release = (): void => {
-        cancel();
-        this.#waiting.delete(release);
-        done();
-      };
-      const cancel = this.#clock.after(waitMs, release);
-      this.#waiting.add(release);
+      this.#waiting.add(waitMs, done);
       if (!this.#isRequesting) this.#send();
     });
   }
@@ -69,7 +64,7 @@ export class KeyspaceList {
         const trustedUntilMs = this.#clock.nowMs() + keyspaceListTrustMs;
         this.#last = { listing: { kind: "failed", detail: outcome.detail }, trustedUntilMs };
       }
-      for (const release of [...this.#waiting]) release();
+      this.#waiting.release();
     });
   }
 }

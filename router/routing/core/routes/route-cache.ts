@@ -17,7 +17,7 @@ import {
   type RouteVersion,
   type ShardDescriptor,
 } from "#proto";
-import { type Cancel, type Clock, jittered, type Logger, type Random } from "#runtime";
+import { type Cancel, type Clock, jittered, type Logger, type Random, Waiters } from "#runtime";
 import type { Rpc, Sender } from "#transport";
 import { hasReplicaOn, type KeyspaceRoutes, type RouteEntry, RouteMap } from "./route-map.ts";
 import { type Fetched, fetchRoutePages, pageOf, pageTimeoutMs, serveRoutePages } from "./route-pages.ts";
@@ -42,16 +42,16 @@ export interface RouteCacheOptions {
   readonly isOutOfContact?: () => boolean;
 }
 
-export interface RouteStats {
-  fetches: number;
-  fetchFailures: number;
-  tablesApplied: number;
-  deltasApplied: number;
+export class RouteStats {
+  fetches = 0;
+  fetchFailures = 0;
+  tablesApplied = 0;
+  deltasApplied = 0;
   /** Deltas whose base version was not the cached version. */
-  gaps: number;
-  malformed: number;
+  gaps = 0;
+  malformed = 0;
   /** Descriptors learned from replicas' rejections. */
-  healed: number;
+  healed = 0;
 }
 
 /**
@@ -60,15 +60,7 @@ export interface RouteStats {
  * epoch, and the rejection corrects the cache.
  */
 export class RouteCache {
-  readonly stats: RouteStats = {
-    fetches: 0,
-    fetchFailures: 0,
-    tablesApplied: 0,
-    deltasApplied: 0,
-    gaps: 0,
-    malformed: 0,
-    healed: 0,
-  };
+  readonly stats: RouteStats = new RouteStats();
   readonly #options: RouteCacheOptions;
   readonly #map = new RouteMap();
   readonly #nodes = new Map<NodeId, RouteNode>();
@@ -94,12 +86,13 @@ export class RouteCache {
   #closed = false;
   #cancelFetch: Cancel = () => {};
   #cancelRefresh: Cancel = () => {};
-  readonly #waiting: (() => void)[] = [];
+  readonly #waiting: Waiters;
   readonly #changeListeners: (() => void)[] = [];
   readonly #leaderListeners: ((shard: GroupId) => void)[] = [];
 
   constructor(options: RouteCacheOptions) {
     this.#options = options;
+    this.#waiting = new Waiters(options.clock);
   }
 
   /** Fetches the table until that succeeds, and periodically afterwards. */
@@ -112,7 +105,7 @@ export class RouteCache {
     this.#closed = true;
     this.#cancelFetch();
     this.#cancelRefresh();
-    this.#releaseWaiting();
+    this.#waiting.release();
   }
 
   /** Serves this cache's table to other processes. */
@@ -321,15 +314,7 @@ export class RouteCache {
 
   /** Calls `done` after the next fetch, whether or not it succeeds, and at the latest after `timeoutMs`. */
   afterRefresh(done: () => void, timeoutMs: number = 2 * pageTimeoutMs): void {
-    const release = (): void => {
-      cancel();
-      done();
-    };
-    const cancel = this.#options.clock.after(Math.max(0, timeoutMs), () => {
-      this.#waiting.splice(this.#waiting.indexOf(release), 1);
-      done();
-    });
-    this.#waiting.push(release);
+    this.#waiting.add(Math.max(0, timeoutMs), done);
     this.refresh();
   }
 
@@ -374,7 +359,7 @@ export class RouteCache {
   }
 
   #fetchAgain(): void {
-    this.#releaseWaiting();
+    this.#waiting.release();
     this.#fetchLater(backoffMs(fetchBackoff, this.#failures));
     this.#failures += 1;
   }
@@ -407,13 +392,9 @@ export class RouteCache {
     this.#fetching = this.#again && !this.#closed;
     this.#again = false;
     this.#failures = 0;
-    this.#releaseWaiting();
+    this.#waiting.release();
     // Whatever was missing may still be missing, so pause to avoid a busy loop.
     if (this.#fetching) this.#fetchLater(fetchBackoff.minMs);
-  }
-
-  #releaseWaiting(): void {
-    for (const done of this.#waiting.splice(0)) done();
   }
 
   /** Nodes to fetch from, most current first: the placement leader, its members, then all others. */

@@ -5,8 +5,8 @@ import {
   cutNameLength,
   encode,
   FieldReader,
-  ProtocolError,
   snapshotTtlMsMax,
+  tryDecode,
 } from "#proto";
 import type { Random } from "#runtime";
 import type { KeyRange } from "./route-map.ts";
@@ -54,19 +54,19 @@ export function encodeSnapshotId({ nonce, ttlMs, keyspaces, range }: SnapshotId)
 
 /** Returns undefined if `text` is not the id of a snapshot. */
 export function decodeSnapshotId(text: string): SnapshotId | undefined {
-  try {
-    const f = FieldReader.of(Buffer.from(text, "base64url"), "snapshot id");
-    f.choice([format]);
-    const nonce = f.bytes();
-    const ttlMs = f.integer(1);
-    const keyspaces = f.list((keyspace) => new FieldReader([keyspace], "keyspace id").integer(1));
-    const id = { nonce, ttlMs, keyspaces, range: { start: f.bytes(), end: f.bytes() } };
-    const isValid = ttlMs <= snapshotTtlMsMax && scopeError(keyspaces.length, id.range) === undefined;
-    return isValid && encodeSnapshotId(id) === text ? id : undefined;
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined;
-    throw error;
-  }
+  const id = tryDecode(readSnapshotId, Buffer.from(text, "base64url"));
+  if (id === undefined) return undefined;
+  const isValid = id.ttlMs <= snapshotTtlMsMax && scopeError(id.keyspaces.length, id.range) === undefined;
+  return isValid && encodeSnapshotId(id) === text ? id : undefined;
+}
+
+function readSnapshotId(bytes: Uint8Array): SnapshotId {
+  const f = FieldReader.of(bytes, "snapshot id");
+  f.choice([format]);
+  const nonce = f.bytes();
+  const ttlMs = f.integer(1);
+  const keyspaces = f.list((keyspace) => new FieldReader([keyspace], "keyspace id").integer(1));
+  return { nonce, ttlMs, keyspaces, range: { start: f.bytes(), end: f.bytes() } };
 }
 
 /** Returns the reason why no snapshot can have this scope, if there is one. */

@@ -2,10 +2,11 @@
  * Raises the clocks of a keyspace's shards, so that a restore's revisions exceed its source's.
  * @module
  */
-import { floorLeadMsMax, formatTime, noBytes, timeMicrosMax } from "#proto";
+import { floorLeadMsMax, formatTime, timeMicrosMax } from "#proto";
 import type { Context } from "../../core/calls/call.ts";
 import type { Failure } from "../../core/outcome.ts";
 import { all, orFail, type Procedure, rejection, wait } from "../../core/procedure.ts";
+import { allKeys, divideByShard } from "../../core/routes/key-ranges.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import { type SliceOutcome, VersionsCall } from "./versions-call.ts";
 
@@ -34,9 +35,7 @@ export function* raiseFloor(
     throw rejection("bad_parameter", detail);
   }
   const deadlineMs = clock.nowMs() + timeoutMs;
-  // The ranges cover the keyspace even if the cached routes are outdated or incomplete.
-  const starts = [noBytes, ...keyspace.sorted.slice(1).map(({ shard }) => shard.start)];
-  const ranges = starts.map((start, i): KeyRange => ({ start, end: starts[i + 1] ?? noBytes }));
+  const ranges = divideByShard(allKeys, keyspace);
   function* raiseRanges(): Procedure {
     for (let range = ranges.pop(); range !== undefined; range = ranges.pop())
       yield* raiseRange(context, keyspace, range, revision, deadlineMs);
@@ -52,7 +51,7 @@ function* raiseRange(
   revision: number,
   deadlineMs: number,
 ): Procedure {
-  const keys = keyspace.descriptor.partition === "hash" ? { start: noBytes, end: noBytes } : undefined;
+  const keys = keyspace.descriptor.partition === "hash" ? allKeys : undefined;
   const nothing = { order: "time", sinceMicros: timeMicrosMax, rows: "none", limit: 1 } as const;
   for (let key: Uint8Array | undefined = start; key !== undefined; ) {
     const params = { ...nothing, from: { key }, end, keys, afterKey: undefined, at: revision, isFloor: true };

@@ -10,8 +10,6 @@ import {
   type ListedVersion,
   noBytes,
   type SliceStart,
-  sharedSlot,
-  slotBoundary,
   slotOf,
   type VersionSelection,
   type VersionsSlice,
@@ -21,9 +19,17 @@ import type { Context } from "../../core/calls/call.ts";
 import type { InFlightPermit } from "../../core/calls/in-flight.ts";
 import { type Contributors, type Failure, tooBusy } from "../../core/outcome.ts";
 import { all, isFailure, orFail, type Procedure, run, wait } from "../../core/procedure.ts";
+import {
+  allKeys,
+  divideByShard,
+  encodedRange,
+  intersection,
+  isBefore,
+  slotRange,
+} from "../../core/routes/key-ranges.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import { Contributions } from "../scan/contributions.ts";
-import { grouped, isBefore, type Stop, shardsOf, stopAfter, within } from "./parts.ts";
+import { grouped, type Stop, stopAfter } from "./parts.ts";
 import { type SliceOutcome, type SliceParams, VersionsCall } from "./versions-call.ts";
 
 /** The size of a page. The first version always fits. */
@@ -168,8 +174,9 @@ export class Listing {
   }
 
   *#newestFirst(span: KeyRange): Procedure<VersionsOutcome> {
-    const part = this.#intent.part === undefined ? span : within(span, this.#intent.part);
-    const shards = shardsOf(part, this.#keyspace);
+    // A part comes from a client's cursor, which must not reach other keys.
+    const part = intersection(span, this.#intent.part ?? allKeys);
+    const shards = divideByShard(part, this.#keyspace);
     const unread = [...shards];
     const readers = Math.min(shards.length, concurrentShardsMax);
     yield* all(Array.from({ length: readers }, () => this.#readShards(unread)));
@@ -329,12 +336,10 @@ export class Listing {
 }
 
 /** The encoded keys that contain a range of user keys. */
-function spanOf({ partition, slots }: KeyspaceDescriptor, range: KeyRange): KeyRange {
-  if (partition === "range") return range;
-  const { start, end } = range;
-  const slot = equalBytes(end, keyAfter(start)) ? slotOf(start, slots) : sharedSlot(start, end, slots);
-  if (slot === undefined) return { start: noBytes, end: noBytes };
-  return { start: slotBoundary(slot), end: slot + 1 < slots ? slotBoundary(slot + 1) : noBytes };
+function spanOf(keyspace: KeyspaceDescriptor, range: KeyRange): KeyRange {
+  const { partition, slots } = keyspace;
+  const isOneHashedKey = partition === "hash" && equalBytes(range.end, keyAfter(range.start));
+  return isOneHashedKey ? slotRange(slotOf(range.start, slots), slots) : encodedRange(keyspace, range);
 }
 
 function bytesOf(versions: readonly ListedVersion[]): number {

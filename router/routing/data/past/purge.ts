@@ -6,7 +6,6 @@ import {
   addressOf,
   appendReadRequest,
   ByteWriter,
-  compareBytes,
   encodePurgeRequest,
   equalBytes,
   hasFeature,
@@ -25,8 +24,8 @@ import type { Attempt, Context } from "../../core/calls/call.ts";
 import { ReplicaReadCall } from "../../core/calls/replica-read-call.ts";
 import type { Failure } from "../../core/outcome.ts";
 import { isFailure, type Procedure, wait } from "../../core/procedure.ts";
+import { encodedRange, laterKey } from "../../core/routes/key-ranges.ts";
 import { encodedIn, type KeyRange, type KeyspaceRoutes } from "../../core/routes/route-map.ts";
-import { encodedRange } from "../snapshots/fan-out.ts";
 
 /** A call never repeats its request to the same node, so a new call replaces a lost one after this long. */
 const callMsMax = 2_000;
@@ -66,7 +65,7 @@ export function* purge(
   const isOneKey = !(keys instanceof Uint8Array) && equalBytes(keys.end, keyAfter(keys.start));
   const { span, inSlots } = selectionOf(keyspace, isOneKey ? keys.start : keys);
   // `from` comes from a client's cursor, which must not reach other keys.
-  let start = compareBytes(from, span.start) > 0 ? from : span.start;
+  let start = laterKey(from, span.start);
   let untilMicros = equalBytes(start, from) ? earlierMicros : undefined;
   for (let hasProgress = false; ; ) {
     const fenced = fenceFailure(context.cache);
@@ -130,7 +129,7 @@ export function selectionOf(keyspace: KeyspaceRoutes, keys: PurgeIntent["keys"])
     return { span: { start, end: keyAfter(start) }, inSlots: undefined };
   }
   const inSlots = keyspace.descriptor.partition === "hash" ? keys : undefined;
-  return { span: encodedRange(keyspace, keys), inSlots };
+  return { span: encodedRange(keyspace.descriptor, keys), inSlots };
 }
 
 /** Has one slice applied by the leader of the shard that holds its start. */

@@ -1,19 +1,11 @@
-import {
-  compareBytes,
-  type KeyspaceDescriptor,
-  noBytes,
-  type ScanPage,
-  sharedSlot,
-  slotAt,
-  slotBoundary,
-  slotBytes,
-} from "#proto";
+import { containsRange, type KeyspaceDescriptor, noBytes, type ScanPage, slotAt, slotBytes } from "#proto";
 import { invariant } from "#runtime";
 import type { Patience, ReadPermit } from "../../core/admission/read-admission.ts";
 import type { Context } from "../../core/calls/call.ts";
 import type { ReadSpec } from "../../core/calls/replica-read-call.ts";
 import type { Contributors, Failure } from "../../core/outcome.ts";
 import { type Procedure, rejection, wait } from "../../core/procedure.ts";
+import { boundaryAfter, encodedRange, isEmptyRange, laterKey } from "../../core/routes/key-ranges.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import { Contributions } from "./contributions.ts";
 import { type Page, PageRound } from "./page-round.ts";
@@ -71,7 +63,8 @@ export function* countRound(
   const { descriptor } = keyspace;
   const { range, timeoutMs, shardsAtOnce = partsAtOnce } = intent;
   const width = Math.min(partsAtOnce, shardsAtOnce);
-  const parts = intent.parts ? checked(intent.parts, descriptor, range) : wholeOf(descriptor, range);
+  const whole = isEmptyRange(range) ? [] : [{ ...encodedRange(descriptor, range), from: noBytes }];
+  const parts = intent.parts ? checked(intent.parts, descriptor, range) : whole;
   divide(parts, width, (key) => context.cache.lookup(keyspace, key)?.shard.end);
   const active = parts.slice(0, width);
   const spec = {
@@ -87,7 +80,7 @@ export function* countRound(
   const paramsOf = (part: CountPart): PageParams => {
     const { start, end } = part;
     if (descriptor.partition !== "hash") return { start, end, ...size };
-    const keys = { start: later(range.start, part.from), end: range.end, slots: descriptor.slots };
+    const keys = { start: laterKey(range.start, part.from), end: range.end, slots: descriptor.slots };
     return { start, end, keys, ...size };
   };
   const pages = new Map<CountPart, Page>();
@@ -123,14 +116,6 @@ export function* countRound(
   return { kind: "counted", count, rest, ...contributions.all, ...staleness };
 }
 
-function wholeOf({ partition, slots }: KeyspaceDescriptor, range: KeyRange): CountPart[] {
-  if (isEmpty(range)) return [];
-  if (partition !== "hash") return [{ ...range, from: noBytes }];
-  const slot = sharedSlot(range.start, range.end, slots);
-  if (slot === undefined) return [{ start: noBytes, end: noBytes, from: noBytes }];
-  return [{ start: slotBoundary(slot), end: endOfSlot(slot, slots), from: noBytes }];
-}
-
 /**
  * A cursor must not lead beyond the range, which the token was checked for.
  * @throws ProcedureFailure
@@ -144,10 +129,11 @@ function checked(
     key.length === 0 || (key.length === slotBytes && slotAt(key) < slots);
   const isInside = ({ start, end, from }: CountPart): boolean =>
     partition === "hash"
-      ? isBoundary(start) && isBoundary(end) && !isEmpty({ start: later(range.start, from), end: range.end })
-      : compareBytes(start, range.start) >= 0 &&
-        (range.end.length === 0 || (end.length > 0 && compareBytes(end, range.end) <= 0));
-  if (parts.every((part) => !isEmpty(part) && isInside(part))) return [...parts];
+      ? isBoundary(start) &&
+        isBoundary(end) &&
+        !isEmptyRange({ start: laterKey(range.start, from), end: range.end })
+      : containsRange(range, { start, end });
+  if (parts.every((part) => !isEmptyRange(part) && isInside(part))) return [...parts];
   throw rejection("bad_parameter", 'parameter "cursor": belongs to a count of other keys');
 }
 
@@ -161,7 +147,7 @@ function divide(
     if (i + 1 >= width) return;
     const at = endOfShard(part.start) ?? noBytes;
     const beyond = { ...part, start: at };
-    if (at.length === 0 || isEmpty(beyond)) continue;
+    if (at.length === 0 || isEmptyRange(beyond)) continue;
     const halves = [{ ...part, end: at }, beyond];
     if (fits(parts.toSpliced(i, 1, ...halves))) parts.splice(i, 1, ...halves);
   }
@@ -178,11 +164,11 @@ function remainderOf(
   const left: CountPart[] = [];
   if (partition === "hash" && upTo.length > slotBytes) {
     // A part starts at a slot boundary, so the rest of this slot becomes a part of its own.
-    const end = endOfSlot(slotAt(upTo), slots);
+    const end = boundaryAfter(slotAt(upTo), slots);
     left.push({ start: upTo.subarray(0, slotBytes), end, from: upTo.subarray(slotBytes) });
     if (end.length > 0) left.push({ ...part, start: end });
   } else left.push({ ...part, start: upTo });
-  return left.filter((one) => !isEmpty(one) && !isEmpty({ ...range, start: one.from }));
+  return left.filter((one) => !isEmptyRange(one) && !isEmptyRange({ ...range, start: one.from }));
 }
 
 function fits(parts: readonly CountPart[]): boolean {
@@ -190,16 +176,4 @@ function fits(parts: readonly CountPart[]): boolean {
   for (const { start, end, from } of parts.slice(1))
     bytes += partOverheadBytes + start.length + end.length + from.length;
   return bytes <= partsBytesMax;
-}
-
-function endOfSlot(slot: number, slots: number): Uint8Array {
-  return slot + 1 < slots ? slotBoundary(slot + 1) : noBytes;
-}
-
-function isEmpty({ start, end }: KeyRange): boolean {
-  return end.length > 0 && compareBytes(start, end) >= 0;
-}
-
-function later(a: Uint8Array, b: Uint8Array): Uint8Array {
-  return compareBytes(a, b) >= 0 ? a : b;
 }

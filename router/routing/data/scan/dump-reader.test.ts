@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { appendScanPage, ByteWriter, decodeDumpPageRequest, noBytes } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
 import type { Rpc, RpcResult } from "#transport";
-import { emptyRouterStats } from "../../core/outcome.ts";
+import { RouterStats } from "../../core/outcome.ts";
 import { type DumpPage, DumpReader } from "./dump-reader.ts";
 
 function opened(answer: (page: number | undefined) => RpcResult) {
@@ -17,7 +17,7 @@ function opened(answer: (page: number | undefined) => RpcResult) {
     send: () => {},
     forget: () => {},
   };
-  const view = new DumpReader({ clock, logger: silentLogger, rpc, stats: emptyRouterStats() }, 1, 7);
+  const view = new DumpReader({ clock, logger: silentLogger, rpc, stats: new RouterStats() }, 1, 7);
   const next = (): DumpPage | undefined => {
     let found: DumpPage | undefined;
     view.next((page) => {

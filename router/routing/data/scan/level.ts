@@ -1,5 +1,6 @@
 import { compareBytes, noBytes, prefixEnd } from "#proto";
 import type { Failure, ScannedItem, ScanOutcome } from "../../core/outcome.ts";
+import { isBefore, laterKey } from "../../core/routes/key-ranges.ts";
 import type { ScanParams } from "./scan.ts";
 import { itemOverheadBytes, type PageSize } from "./scan-merge.ts";
 
@@ -93,6 +94,6 @@ function skip(prefix: Uint8Array, unread: Uint8Array, { range, reverse }: Direct
   }
   const beyond = prefixEnd(prefix);
   if (beyond === undefined) return undefined;
-  const start = compareBytes(beyond, unread) > 0 ? beyond : unread;
-  return range.end.length === 0 || compareBytes(start, range.end) < 0 ? start : undefined;
+  const start = laterKey(beyond, unread);
+  return isBefore(start, range.end) ? start : undefined;
 }

@@ -2,6 +2,7 @@ import {
   type Attribution,
   compareBytes,
   decodeKey,
+  isInside,
   keepsHistory,
   noBytes,
   type Sliced,
@@ -19,6 +20,7 @@ import type {
   WrittenTimes,
 } from "../../core/outcome.ts";
 import { type Procedure, wait } from "../../core/procedure.ts";
+import { divideByShard, laterKey } from "../../core/routes/key-ranges.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import type { TxnIntent } from "../../core/txn.ts";
 import { timesWith, withAction, workingShare, writeByShard } from "../bulk-writes.ts";
@@ -27,7 +29,7 @@ import { Contributions } from "./contributions.ts";
 import { DeletePace, sliceKeysDefault } from "./delete-pace.ts";
 import type { ScanParams } from "./scan.ts";
 import type { SliceOutcome, SliceWrite } from "./slice-call.ts";
-import { deleteSpan } from "./slices.ts";
+import { deleteSpans } from "./slices.ts";
 
 /** The scan that finds the keys of one round, across all shards. */
 const page = {
@@ -224,14 +226,13 @@ export class RangeDelete {
     const { from = noBytes } = this.#intent;
     const { span, inSlots } = selectionOf(routes, range);
     // `from` comes from a client's cursor, which must not reach other keys.
-    const start = compareBytes(from, span.start) > 0 ? from : span.start;
+    const start = laterKey(from, span.start);
     const owner = {
       pace: this.#pace,
       deleteSlice: (part: KeyRange, permit: Permit) =>
         this.#deleteSlice(routes, { span: part, inSlots, limit: this.#pace.sliceKeys }, permit),
     };
-    const boundaries = routes.sorted.map(({ shard }) => shard.start);
-    const position = yield* deleteSpan(owner, { ...span, start }, boundaries);
+    const position = yield* deleteSpans(owner, divideByShard({ ...span, start }, routes));
     if (position === undefined) return {};
     // In a hash keyspace, the position says nothing about the order of user keys.
     const next = inSlots === undefined ? position : position.subarray(0, positionBytesMax);
@@ -295,13 +296,8 @@ export class RangeDelete {
  * Whether the keys are stored next to each other in one shard. A slice searches only a few slots of a hash
  * keyspace, so a short range in all slots would take many log entries.
  */
-function isContiguous(
-  { descriptor: { partition, slots }, sorted }: KeyspaceRoutes,
-  range: KeyRange,
-): boolean {
-  const { start, end } = range;
-  if (partition === "hash") return sharedSlot(start, end, slots) !== undefined;
-  const isInside = (boundary: Uint8Array): boolean =>
-    compareBytes(boundary, start) > 0 && (end.length === 0 || compareBytes(boundary, end) < 0);
-  return !sorted.some(({ shard }) => isInside(shard.start));
+function isContiguous({ descriptor, sorted }: KeyspaceRoutes, range: KeyRange): boolean {
+  const { partition, slots } = descriptor;
+  if (partition === "hash") return sharedSlot(range.start, range.end, slots) !== undefined;
+  return !sorted.some(({ shard }) => isInside(shard.start, range));
 }

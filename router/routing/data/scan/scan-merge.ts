@@ -1,14 +1,14 @@
 import {
   compareBytes,
   decodeKey,
+  isInside,
   type KeyspaceDescriptor,
   keyAfter,
   type ScanPage,
   type ScanRequest,
-  sharedSlot,
-  slotBoundary,
 } from "#proto";
 import type { ScannedItem } from "../../core/outcome.ts";
+import { encodedRange, isEmptyRange } from "../../core/routes/key-ranges.ts";
 import type { KeyRange } from "../../core/routes/route-map.ts";
 import { shardsAhead, shardsAheadMax, shareOf } from "./read-ahead.ts";
 
@@ -89,8 +89,7 @@ export class ScanMerge {
     this.#endOf = endOf;
     this.#keyspace = keyspace;
     this.#reverse = reverse;
-    const isEmpty = range.end.length > 0 && compareBytes(range.start, range.end) >= 0;
-    const parts = isEmpty ? [] : partsOf(keyspace, range, reverse, boundaries);
+    const parts = isEmptyRange(range) ? [] : partsOf(keyspace, range, reverse, boundaries);
     this.#parts = parts.sort((a, b) => this.#compareParts(a, b));
   }
 
@@ -247,18 +246,13 @@ function isEmptyPage(page: PartPage | undefined): boolean {
 }
 
 function partsOf(
-  { partition, slots }: KeyspaceDescriptor,
+  keyspace: KeyspaceDescriptor,
   keys: KeyRange,
   reverse: boolean,
   boundaries: readonly Uint8Array[],
 ): Part[] {
-  if (partition === "hash") {
-    const slot = sharedSlot(keys.start, keys.end, slots);
-    const all = { start: new Uint8Array(0), end: new Uint8Array(0) };
-    if (slot === undefined) return split({ keys, slots: all, ...fresh }, boundaries);
-    const end = slot + 1 < slots ? slotBoundary(slot + 1) : all.end;
-    return [{ keys, slots: { start: slotBoundary(slot), end }, ...fresh }];
-  }
+  if (keyspace.partition === "hash")
+    return split({ keys, slots: encodedRange(keyspace, keys), ...fresh }, boundaries);
   // A response says where the next shard starts, but not the previous one. A reverse scan therefore splits up
   // front.
   return reverse ? split({ keys, ...fresh }, boundaries) : [{ keys, ...fresh }];
@@ -268,10 +262,7 @@ function split(whole: Part, boundaries: readonly Uint8Array[]): Part[] {
   const parts: Part[] = [];
   let rest = whole;
   for (const boundary of boundaries) {
-    const { start, end } = rest.slots ?? rest.keys;
-    const isInside =
-      compareBytes(boundary, start) > 0 && (end.length === 0 || compareBytes(boundary, end) < 0);
-    if (!isInside) continue;
+    if (!isInside(boundary, rest.slots ?? rest.keys)) continue;
     const [before, beyond] = cut(rest, boundary);
     parts.push(before);
     rest = beyond;

@@ -1,6 +1,7 @@
-import { compareBytes, type Sliced } from "#proto";
+import type { Sliced } from "#proto";
 import { invariant, type Permit } from "#runtime";
 import { type Procedure, run, wait } from "../../core/procedure.ts";
+import { isEmptyRange } from "../../core/routes/key-ranges.ts";
 import type { KeyRange } from "../../core/routes/route-map.ts";
 import type { DeletePace } from "./delete-pace.ts";
 
@@ -21,18 +22,17 @@ interface Part {
 }
 
 /**
- * Deletes a span of encoded keys, slice by slice. The lowest idle part always goes next, so the parts end
+ * Deletes spans of encoded keys, slice by slice. The lowest idle part always goes next, so the parts end
  * almost in order, and one position describes the progress. A response says where its part continues, so the
  * boundaries may be out of date.
- * @param boundaries - the known shard boundaries, ascending
+ * @param spans - one for each known shard, ascending
  * @returns the position before which no key remains, after a failure; otherwise undefined
  */
-export function* deleteSpan(
+export function* deleteSpans(
   owner: SlicesOwner,
-  span: KeyRange,
-  boundaries: readonly Uint8Array[],
+  spans: readonly KeyRange[],
 ): Procedure<Uint8Array | undefined> {
-  const parts = partsOf(span, boundaries);
+  const parts = spans.filter((span) => !isEmptyRange(span)).map((span): Part => ({ span, isBusy: false }));
   let busy = 0;
   let hasFailed = false;
   /** Falls by half with each smaller slice, so that shards with few keys are passed together. */
@@ -74,10 +74,4 @@ export function* deleteSpan(
     run(advance(part, permit), () => wake());
   }
   return parts[0]?.span.start;
-}
-
-function partsOf({ start, end }: KeyRange, boundaries: readonly Uint8Array[]): Part[] {
-  const isBeforeEnd = (key: Uint8Array): boolean => end.length === 0 || compareBytes(key, end) < 0;
-  const starts = [start, ...boundaries.filter((key) => compareBytes(key, start) > 0)].filter(isBeforeEnd);
-  return starts.map((from, i) => ({ span: { start: from, end: starts[i + 1] ?? end }, isBusy: false }));
 }

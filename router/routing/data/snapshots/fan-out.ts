@@ -3,19 +3,17 @@ import {
   type CutResponse,
   type CutResult,
   type CutStep,
-  compareBytes,
   cutMethod,
   encodeCutRequest,
   noBytes,
   rangesOverlap,
   readCutResponse,
-  sharedSlot,
-  slotBoundary,
 } from "#proto";
 import type { Attempt, Context } from "../../core/calls/call.ts";
 import type { Requested, Requester } from "../../core/calls/in-flight.ts";
 import { ReplicaReadCall } from "../../core/calls/replica-read-call.ts";
 import type { Failure } from "../../core/outcome.ts";
+import { divideByShard, encodedRange } from "../../core/routes/key-ranges.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
 
 /** A call never repeats its request to the same node, so a new call replaces a lost one after this long. */
@@ -50,22 +48,8 @@ export interface FanOutOptions extends Requested {
 
 /** Divides the encoded keys that can hold user keys of `range` at the known shard boundaries. */
 export function spansOf(keyspace: KeyspaceRoutes, range: KeyRange): Span[] {
-  const { start, end } = encodedRange(keyspace, range);
-  const inner = keyspace.sorted
-    .map(({ shard }) => shard.start)
-    .filter((at) => compareBytes(at, start) > 0 && rangesOverlap(at, noBytes, start, end));
-  return [start, ...inner].map((from, i) => ({ keyspace, start: from, end: inner[i] ?? end }));
-}
-
-/** The encoded keys that can hold user keys of `range`. */
-export function encodedRange(
-  { descriptor: { partition, slots } }: KeyspaceRoutes,
-  range: KeyRange,
-): KeyRange {
-  if (partition === "range") return range;
-  const slot = sharedSlot(range.start, range.end, slots);
-  if (slot === undefined) return { start: noBytes, end: noBytes };
-  return { start: slotBoundary(slot), end: slot + 1 < slots ? slotBoundary(slot + 1) : noBytes };
+  const pieces = divideByShard(encodedRange(keyspace.descriptor, range), keyspace);
+  return pieces.map((piece) => ({ keyspace, ...piece }));
 }
 
 /**

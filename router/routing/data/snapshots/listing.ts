@@ -1,6 +1,7 @@
 import { rangesOverlap } from "#proto";
+import { encodedRange } from "../../core/routes/key-ranges.ts";
 import { decodeSnapshotId, openedMsOf, type SnapshotId } from "../../core/routes/snapshot-id.ts";
-import { encodedRange, type Span, type SpanResult } from "./fan-out.ts";
+import type { Span, SpanResult } from "./fan-out.ts";
 
 /** An open snapshot, summed over its shards. */
 export interface ListedSnapshot {
@@ -47,6 +48,6 @@ export function snapshotsIn(results: readonly SpanResult[]): ListedSnapshot[] {
  * snapshot's range, where only its name can close it (R71).
  */
 function reaches({ range }: SnapshotId, { keyspace, start, end }: Span): boolean {
-  const scope = encodedRange(keyspace, range);
+  const scope = encodedRange(keyspace.descriptor, range);
   return rangesOverlap(scope.start, scope.end, start, end);
 }

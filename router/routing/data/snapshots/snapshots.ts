@@ -2,10 +2,9 @@ import {
   type Code,
   type CutOwnership,
   type CutStep,
-  compareBytes,
+  containsRange,
   hexOf,
   type KeyspaceDescriptor,
-  noBytes,
   snapshotTtlMsMax,
   systemKeyspace,
 } from "#proto";
@@ -14,6 +13,7 @@ import type { Context, ShardAddress } from "../../core/calls/call.ts";
 import { inFlightFullText, type Requested, type Requester } from "../../core/calls/in-flight.ts";
 import { type Failure, failureOf, snapshotGoneText, tooBusy } from "../../core/outcome.ts";
 import { type Procedure, ProcedureFailure, run, wait } from "../../core/procedure.ts";
+import { allKeys } from "../../core/routes/key-ranges.ts";
 import type { KeyspaceLookup } from "../../core/routes/keyspace-lookup.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import { cutNameOf, decodeSnapshotId, type SnapshotId, scopeError } from "../../core/routes/snapshot-id.ts";
@@ -62,7 +62,6 @@ interface Admitted {
 
 type Results = Procedure<readonly SpanResult[]>;
 
-const allKeys: KeyRange = { start: noBytes, end: noBytes };
 const malformed = "this is not the id of a snapshot";
 
 /**
@@ -130,14 +129,12 @@ export class Snapshots {
     return { keyspaces, range: decoded.range };
   }
 
-  /** Returns the reason, if any, why the user keys from `start` to `end` cannot be read in the snapshot. */
-  checkRead(id: string, { descriptor }: KeyspaceRoutes, { start, end }: KeyRange): Failure | undefined {
+  /** Returns the reason, if any, why a range of user keys cannot be read in the snapshot. */
+  checkRead(id: string, { descriptor }: KeyspaceRoutes, keys: KeyRange): Failure | undefined {
     const decoded = decodeSnapshotId(id);
     if (decoded === undefined) return this.#failure("bad_parameter", malformed);
     if (!decoded.keyspaces.includes(descriptor.id)) return this.#uncovered(decoded, descriptor);
-    const { range } = decoded;
-    const endsInside = range.end.length === 0 || (end.length > 0 && compareBytes(end, range.end) <= 0);
-    if (compareBytes(start, range.start) < 0 || !endsInside)
+    if (!containsRange(decoded.range, keys))
       return this.#failure("bad_parameter", "the request reads keys outside the snapshot's prefix or range");
     return undefined;
   }

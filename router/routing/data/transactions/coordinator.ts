@@ -183,20 +183,10 @@ export class Coordinator {
     switch (response.kind) {
       case "decided": {
         if (response.txnId !== txnId || response.parts.length === 0) ended.abort();
-        const { txn, deadlineMs, identity, omitsResults, requester } = this.#spec;
+        const { txn, identity, omitsResults } = this.#spec;
         const skipsReceipts = identity === undefined || omitsResults === true;
-        const request = txn.request;
-        const home = this.#home;
-        const decision = {
-          request,
-          home,
-          decided: response,
-          served,
-          deadlineMs,
-          omitsResults,
-          skipsReceipts,
-          requester,
-        };
+        const decided = { request: txn.request, home: this.#home, decided: response, served, skipsReceipts };
+        const decision = { ...this.#spec, ...decided };
         return yield* wait<TxnOutcome>((done) =>
           new Completion(this.#context, this.#sender, decision, done).start(),
         );

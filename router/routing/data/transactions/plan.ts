@@ -18,6 +18,7 @@ import {
   txnItems,
 } from "#proto";
 import { invariant } from "#runtime";
+import { isEmptyRange } from "../../core/routes/key-ranges.ts";
 import type { RouteCache } from "../../core/routes/route-cache.ts";
 import { encodedIn, type KeyspaceRoutes, type RouteEntry } from "../../core/routes/route-map.ts";
 import type { InKeyspace, RangeCount, TxnRequest } from "../../core/txn-request.ts";
@@ -168,9 +169,9 @@ function placeRange(
   at: number,
   partAt: (key: Uint8Array) => Part | undefined,
 ): boolean {
-  if (range.end.length > 0 && compareBytes(range.start, range.end) >= 0) return true;
-  const whole = encodedRange(keyspace, range);
-  if (whole.end.length > 0 && compareBytes(whole.start, whole.end) >= 0) return true;
+  if (isEmptyRange(range)) return true;
+  const whole = countedRange(keyspace, range);
+  if (isEmptyRange(whole)) return true;
   for (let { start } = whole; ; ) {
     const part = partAt(start);
     if (part === undefined) return false;
@@ -186,7 +187,7 @@ function placeRange(
 }
 
 /** The encoded keys that can lie in a range of user keys. `start` is never empty, so it can route a step. */
-function encodedRange({ descriptor }: KeyspaceRoutes, { start, end }: KeyBounds): CountedRange {
+function countedRange({ descriptor }: KeyspaceRoutes, { start, end }: KeyBounds): CountedRange {
   if (descriptor.partition === "range") return { start: nonEmpty(start), end };
   const slot = sharedSlot(start, end, descriptor.slots);
   if (slot === undefined) return { start: slotBoundary(0), end: noBytes, keys: { start, end } };

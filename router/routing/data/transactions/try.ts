@@ -96,24 +96,16 @@ export class Try {
 
   /** @returns the first result that is no vote under locks, which aborts the try; undefined if none is */
   #prepare(): Procedure<StepResult | undefined> {
-    const { plan, leftMs, txnId, ticket, priority, provenance, request } = this.#spec;
-    const hasElse = request.else.length > 0;
+    const { plan, leftMs } = this.#spec;
     const home = addressOf(plan.home);
     const isSole = plan.others.length === 1;
     return wait((done) => {
       for (const part of plan.others) {
         if (this.#state === "aborted") return;
         this.#pending += 1;
-        const own = this.#encoded(part, part.ranges);
         const step: Prepare = {
           kind: "prepare",
-          txnId,
-          ticket,
-          priority,
-          hasElse,
-          part: own,
-          provenance,
-          isUnlimited: this.#spec.isUnlimited,
+          ...this.#stepOf(this.#encoded(part, part.ranges)),
           home,
           isSole,
         };
@@ -165,16 +157,10 @@ export class Try {
   }
 
   *#decide(part: TxnPart, votes: Vote, parts: readonly PartAddress[]): Procedure<TryEnd> {
-    const { plan, fingerprint, identity, leftMs, txnId, ticket, priority, provenance, request } = this.#spec;
+    const { plan, fingerprint, identity, leftMs } = this.#spec;
     const step: Decide = {
       kind: "decide",
-      txnId,
-      ticket,
-      priority,
-      hasElse: request.else.length > 0,
-      part,
-      provenance,
-      isUnlimited: this.#spec.isUnlimited,
+      ...this.#stepOf(part),
       votes,
       parts,
       fingerprint,
@@ -184,6 +170,12 @@ export class Try {
     const result = yield* this.#sender.call(this.#targetOf(plan.home), step, leftMs(), identity);
     this.attempts += result.attempts;
     return { kind: "decide", result };
+  }
+
+  /** The fields that the prepares and the decide share. */
+  #stepOf(part: TxnPart): Omit<Prepare, "kind" | "home" | "isSole"> {
+    const { txnId, ticket, priority, provenance, isUnlimited, request } = this.#spec;
+    return { txnId, ticket, priority, hasElse: request.else.length > 0, part, provenance, isUnlimited };
   }
 
   #targetOf({ keyspace, key }: Part): StepTarget {

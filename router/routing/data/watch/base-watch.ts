@@ -11,11 +11,12 @@ import {
 import { invariant } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
 import { WheelTimer } from "../../core/calls/timer-wheel.ts";
+import { hullOf } from "../../core/routes/key-ranges.ts";
 import type { KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import { divided, isTiling, joined } from "./cursor-layout.ts";
 import type { Feeds } from "./feeds.ts";
 import { sharesShard } from "./position-tracker.ts";
-import { hullOf, type Selection } from "./selection.ts";
+import type { Selection } from "./selection.ts";
 import type { CursorOwner, CursorStart, ShardCursor } from "./shard-cursor.ts";
 
 /** Limits the cursors that poll on their own at once, because their responses are buffered in memory. */

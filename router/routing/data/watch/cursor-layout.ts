@@ -6,7 +6,8 @@ import {
   noBytes,
   type ShardDescriptor,
 } from "#proto";
-import { commonRange, hullOf, type Selection } from "./selection.ts";
+import { commonRange, hullOf, isEmptyRange } from "../../core/routes/key-ranges.ts";
+import type { Selection } from "./selection.ts";
 import { type CursorOwner, type CursorStart, ShardCursor } from "./shard-cursor.ts";
 
 /**
@@ -44,8 +45,7 @@ export function divided(
   const before = compareBytes(range.start, source.start) < 0 ? { ...range, end: source.start } : undefined;
   const after = source.end.length > 0 ? { ...range, start: source.end } : undefined;
   return [before, source, after].flatMap((part) => {
-    const isEmpty = part === undefined || (part.end.length > 0 && compareBytes(part.start, part.end) >= 0);
-    const common = isEmpty ? undefined : commonRange(part, range);
+    const common = part === undefined || isEmptyRange(part) ? undefined : commonRange(part, range);
     const selected = common && owner.selection.within(common);
     return selected === undefined ? [] : [new ShardCursor(owner, shard, version, selected, start)];
   });

@@ -8,10 +8,10 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import { WheelTimer } from "../../core/calls/timer-wheel.ts";
+import { commonRange, hullOf } from "../../core/routes/key-ranges.ts";
 import { ChangesPoll, type Poll, type PollFailure, type PollResult, type PollScope } from "./changes-poll.ts";
 import type { PollFilter } from "./poll-filter.ts";
 import { coveringRange } from "./range-index.ts";
-import { commonRange, hullOf } from "./selection.ts";
 
 /** How long a replica may hold a poll. Short, so that a replica that receives no changes is noticed soon. */
 const waitMs = 3_000;

@@ -9,8 +9,9 @@ import {
   slotBoundary,
 } from "#proto";
 import { invariant } from "#runtime";
+import { boundaryAfter, isBefore, laterKey } from "../../core/routes/key-ranges.ts";
 import type { PageParams } from "../scan/scan-merge.ts";
-import { boundaryAfter, inSlot, type Selection } from "./selection.ts";
+import { inSlot, type Selection } from "./selection.ts";
 
 const pageRows = 1_000;
 const pageBytes = 256 * 1024;
@@ -55,7 +56,7 @@ export class KeyIterator {
   get #unread(): KeyPosition {
     const { range, next } = this.position;
     const end = this.#selection.spans[range]?.end ?? noBytes;
-    return end.length > 0 && compareBytes(next, end) >= 0 ? this.#startOf(range + 1) : this.position;
+    return isBefore(next, end) ? this.position : this.#startOf(range + 1);
   }
 
   /** Whether the iterator has passed an encoded key. Only changes to such keys are delivered. */
@@ -74,7 +75,7 @@ export class KeyIterator {
   /** The request of a later page of the present range; undefined if the range ends before the encoded key. */
   paramsFrom(start: Uint8Array): PageParams | undefined {
     const { end } = this.#current().span;
-    return end.length > 0 && compareBytes(start, end) >= 0 ? undefined : this.#paramsAt(start);
+    return isBefore(start, end) ? this.#paramsAt(start) : undefined;
   }
 
   #paramsAt(next: Uint8Array): PageParams {
@@ -125,7 +126,7 @@ export class KeyIterator {
   #positionAfter(end: Uint8Array): KeyPosition {
     const { range } = this.position;
     const last = this.#current().span.end;
-    const isDone = end.length === 0 || (last.length > 0 && compareBytes(end, last) >= 0);
+    const isDone = end.length === 0 || !isBefore(end, last);
     return isDone ? this.#startOf(range + 1) : { range, next: end };
   }
 
@@ -139,5 +140,5 @@ function isEverything({ start, end }: KeyRange): boolean {
 }
 
 function from(next: Uint8Array, { start, end }: KeyRange): KeyRange {
-  return { start: compareBytes(next, start) > 0 ? next : start, end };
+  return { start: laterKey(next, start), end };
 }

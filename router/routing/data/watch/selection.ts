@@ -10,12 +10,11 @@ import {
   type KeyRange,
   type KeyspaceDescriptor,
   keyAfter,
-  noBytes,
-  rangesOverlap,
   sharedSlot,
   slotAt,
   slotBoundary,
 } from "#proto";
+import { allKeys, boundaryAfter, commonRange, hullOf } from "../../core/routes/key-ranges.ts";
 
 export const fingerprintBytes = 8;
 
@@ -54,29 +53,6 @@ export class Selection {
   }
 }
 
-/** The smallest range that contains both. */
-export function hullOf(a: KeyRange, b: KeyRange): KeyRange {
-  return {
-    start: compareBytes(a.start, b.start) < 0 ? a.start : b.start,
-    end: compareEnds(a.end, b.end) > 0 ? a.end : b.end,
-  };
-}
-
-/** The intersection, or undefined if it is empty. */
-export function commonRange(a: KeyRange, b: KeyRange): KeyRange | undefined {
-  if (!rangesOverlap(a.start, a.end, b.start, b.end)) return undefined;
-  return {
-    start: compareBytes(a.start, b.start) > 0 ? a.start : b.start,
-    end: compareEnds(a.end, b.end) < 0 ? a.end : b.end,
-  };
-}
-
-/** An empty end sorts after all others. */
-function compareEnds(a: Uint8Array, b: Uint8Array): number {
-  if (a.length === 0 || b.length === 0) return b.length - a.length;
-  return compareBytes(a, b);
-}
-
 /** Sorts ranges, and merges those that overlap or touch. */
 function joined(ranges: readonly KeyRange[]): readonly KeyRange[] {
   const found: KeyRange[] = [];
@@ -95,7 +71,7 @@ function spanOf(range: KeyRange, { partition, slots }: KeyspaceDescriptor): KeyR
   const { start, end } = range;
   const isKey = equalBytes(end, keyAfter(start));
   const slot = isKey ? slotAt(encodeKey(start, partition, slots)) : sharedSlot(start, end, slots);
-  return slot === undefined ? { start: noBytes, end: noBytes } : inSlot(slot, range, slots);
+  return slot === undefined ? allKeys : inSlot(slot, range, slots);
 }
 
 /** Encodes a range of user keys within one slot. */
@@ -104,11 +80,6 @@ export function inSlot(slot: number, { start, end }: KeyRange, slots: number): K
     start: concatBytes(slotBoundary(slot), start),
     end: end.length > 0 ? concatBytes(slotBoundary(slot), end) : boundaryAfter(slot, slots),
   };
-}
-
-/** The start of the next slot. Empty after the last slot. */
-export function boundaryAfter(slot: number, slots: number): Uint8Array {
-  return slot + 1 < slots ? slotBoundary(slot + 1) : noBytes;
 }
 
 function fingerprintOf(keyspace: number, ranges: readonly KeyRange[]): Uint8Array {

@@ -1,6 +1,6 @@
 import type { GroupId, KeyRange } from "#proto";
+import { hullOf } from "../../core/routes/key-ranges.ts";
 import { ChangesPoll, type Poll, type PollResult, type PollScope } from "./changes-poll.ts";
-import { hullOf } from "./selection.ts";
 
 interface Waiter {
   readonly range: KeyRange;

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, type GroupId, ProtocolError } from "#proto";
+import { ByteReader, ByteWriter, type GroupId, ProtocolError, tryDecode } from "#proto";
 import { originMin } from "../../core/routes/origin.ts";
 import { heldBackMax } from "./held-back.ts";
 import type { KeyPosition } from "./key-iterator.ts";
@@ -48,7 +48,7 @@ function mixed(hash: number, value: number): number {
 
 /** The first byte of a token. Ordered watches use 5 and 6. */
 const plainFormat = 7;
-/** The first bytes from 1 to this one belong to tokens without a layout, which no longer resume. */
+/** The first bytes from 1 to this one belong to tokens without a layout, which cannot resume. */
 const outdatedFormatMax = 4;
 const phases = { changes: 1, initial: 2 } as const;
 /** Added to the phase if the position has a `lastLog`. */
@@ -144,12 +144,7 @@ export function decodeToken(token: string): DecodedToken | undefined {
 /** @returns undefined if `token` is malformed */
 export function decodeWith<T>(read: (bytes: ByteReader) => T | undefined, token: string): T | undefined {
   if (token.length > tokenCharsMax || !/^[\w-]+$/.test(token)) return undefined;
-  try {
-    return read(new ByteReader(Buffer.from(token, "base64url"), "watch token"));
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined;
-    throw error;
-  }
+  return tryDecode((bytes) => read(new ByteReader(bytes, "watch token")), Buffer.from(token, "base64url"));
 }
 
 function read(bytes: ByteReader): DecodedToken | undefined {

@@ -51,13 +51,6 @@ export type ListOutcome =
   | { readonly kind: "listed"; readonly leases: readonly ListedLease[]; readonly next?: LeaseId | undefined }
   | Failure;
 
-/** Counters of this router. */
-export interface LeaseStats {
-  granted: number;
-  renewed: number;
-  revoked: number;
-}
-
 export interface LeasesOptions extends LeaseBackend {
   readonly random: Random;
   readonly cache: Pick<RouteCache, "isStandby" | "mayBeStale">;
@@ -71,7 +64,8 @@ export type LeaseApi = Pick<
 
 /** Grants, renews and revokes leases, which are rows of the internal keyspace (ADR 31). */
 export class Leases {
-  readonly stats: LeaseStats = { granted: 0, renewed: 0, revoked: 0 };
+  /** Counters of this router. */
+  readonly stats = { granted: 0, renewed: 0, revoked: 0 };
   readonly reaper: Reaper;
   readonly pruner: Pruner;
   readonly limit: LeaseLimit;

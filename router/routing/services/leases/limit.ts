@@ -1,5 +1,5 @@
 import { defaultSettings, type LeaseId, type Settings } from "#proto";
-import { plural } from "#runtime";
+import { addCount, plural, Waiters } from "#runtime";
 import type { Failure } from "../../core/outcome.ts";
 import { isFailure, type Procedure, run, wait } from "../../core/procedure.ts";
 import { Calls, type LeaseBackend } from "./calls.ts";
@@ -14,7 +14,7 @@ export interface LeaseOwner {
 }
 
 const settings = ["max_leases_per_token", "max_leases_per_file_token"] as const;
-type Limits = Pick<Settings, "max_leases_per_token" | "max_leases_per_file_token">;
+type Limits = Pick<Settings, (typeof settings)[number]>;
 
 /** A process counts again once it has granted this fraction of what the last count left to an owner. */
 const recountShare = 1 / 16;
@@ -38,7 +38,7 @@ export class LeaseLimit {
   readonly #recent = new Map<LeaseId, { readonly name: string; isPending: boolean }>();
   readonly #added = new Map<string, number>();
   /** The grants that wait for the running count; undefined if none runs. */
-  #waiting: Set<() => void> | undefined;
+  #waiting: Waiters | undefined;
   #nextCountMs = Number.NEGATIVE_INFINITY;
   /** Only the first grants wait for a count, so that an unavailable shard does not delay all of them. */
   #isStarting = true;
@@ -66,8 +66,9 @@ export class LeaseLimit {
     if (limit === 0 || this.#recent.has(lease)) return undefined;
     const room = limit - (this.#counted.get(name) ?? 0);
     if (this.#isStarting || (this.#added.get(name) ?? 0) + 1 >= room * recountShare) this.#count();
-    if (this.#isStarting || this.#heldBy(name) >= limit)
-      yield* this.#awaitCount(Math.min(waitMsMax, leftMs / 2));
+    const waiting = this.#waiting;
+    if (waiting !== undefined && (this.#isStarting || this.#heldBy(name) >= limit))
+      yield* wait((done) => waiting.add(Math.min(waitMsMax, leftMs / 2), done));
     this.#isStarting = false;
     if (this.#recent.has(lease)) return undefined;
     if (this.#heldBy(name) >= limit) {
@@ -83,7 +84,7 @@ export class LeaseLimit {
       };
     }
     this.#recent.set(lease, { name, isPending: true });
-    add(this.#added, name, 1);
+    addCount(this.#added, name, 1);
     return undefined;
   }
 
@@ -102,28 +103,14 @@ export class LeaseLimit {
   #forget(lease: LeaseId): void {
     const grant = this.#recent.get(lease);
     this.#recent.delete(lease);
-    if (grant !== undefined) add(this.#added, grant.name, -1);
-  }
-
-  *#awaitCount(waitMs: number): Procedure {
-    const waiting = this.#waiting;
-    if (waiting === undefined) return;
-    yield* wait((done) => {
-      const resume = (): void => {
-        cancel();
-        waiting.delete(resume);
-        done();
-      };
-      const cancel = this.#backend.clock.after(waitMs, resume);
-      waiting.add(resume);
-    });
+    if (grant !== undefined) addCount(this.#added, grant.name, -1);
   }
 
   /** Starts a count, unless one is running or the pause after the last has not ended. */
   #count(): void {
     const { clock } = this.#backend;
     if (this.#waiting !== undefined || clock.nowMs() < this.#nextCountMs) return;
-    const waiting = new Set<() => void>();
+    const waiting = new Waiters(clock);
     this.#waiting = waiting;
     // The scan is linearizable, so it finds each of these unless it has ended.
     const covered = [...this.#recent].flatMap(([lease, { isPending }]) => (isPending ? [] : [lease]));
@@ -133,7 +120,7 @@ export class LeaseLimit {
     const scan = scanRows(calls, "lease", leaseRange(), Number.POSITIVE_INFINITY, (lease, row) => {
       const { owner } = decodeLease(lease, row);
       rows += 1;
-      if (owner !== undefined) add(counted, owner, 1);
+      if (owner !== undefined) addCount(counted, owner, 1);
       if (this.#recent.has(lease)) covered.push(lease);
     });
     run(scan, (outcome) => {
@@ -143,13 +130,7 @@ export class LeaseLimit {
       }
       this.#waiting = undefined;
       this.#nextCountMs = clock.nowMs() + pauseMsMin + rows * pauseMsPerLease;
-      for (const resume of waiting) resume();
+      waiting.release();
     });
   }
-}
-
-function add(counts: Map<string, number>, name: string, change: number): void {
-  const count = (counts.get(name) ?? 0) + change;
-  if (count === 0) counts.delete(name);
-  else counts.set(name, count);
 }

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { decodeExclusion, type Exclusion, noBytes, type TxnOp } from "#proto";
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, Waiters } from "#runtime";
 import type { RpcHandler } from "#transport";
 import type { TxnIntent } from "../../core/txn.ts";
 import type { InKeyspace } from "../../core/txn-request.ts";
@@ -10,8 +10,8 @@ export const heldMax = 4_096;
 
 interface Active extends Exclusion {
   readonly cancel: Cancel;
-  /** Each function resumes one transaction. */
-  readonly held: Set<() => void>;
+  /** The transactions that are held back. */
+  readonly held: Waiters;
 }
 
 /** Names a key in the queue. The hash is strong, so that a token cannot reserve the keys of another. */
@@ -55,7 +55,7 @@ export class Exclusions {
     if (keys.length === 0) return;
     const active: Active = {
       ...exclusion,
-      held: new Set(),
+      held: new Waiters(this.#clock),
       cancel: this.#clock.after(ttlMs, () => this.#end(id)),
     };
     this.#byId.set(id, active);
@@ -94,15 +94,11 @@ export class Exclusions {
   }
 
   #hold(exclusion: Active, msMax: number, run: () => void): void {
-    const resume = (): void => {
-      cancel();
-      exclusion.held.delete(resume);
+    this.#held += 1;
+    exclusion.held.add(msMax, () => {
       this.#held -= 1;
       run();
-    };
-    const cancel = this.#clock.after(msMax, resume);
-    exclusion.held.add(resume);
-    this.#held += 1;
+    });
   }
 
   close(): void {
@@ -124,6 +120,6 @@ export class Exclusions {
     exclusion.cancel();
     this.#byId.delete(id);
     for (const key of exclusion.keys) if (this.#byKey.get(key) === exclusion) this.#byKey.delete(key);
-    for (const resume of [...exclusion.held]) resume();
+    exclusion.held.release();
   }
 }

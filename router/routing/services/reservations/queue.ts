@@ -8,7 +8,7 @@ import {
   type ReservationResult,
   reservationMethods,
 } from "#proto";
-import { type Cancel, type Clock, invariant } from "#runtime";
+import { addCount, type Cancel, type Clock, invariant } from "#runtime";
 import type { Rpc, RpcHandler } from "#transport";
 
 /** Limits of the reservations that hold or wait. One with several keys has a place at each. */
@@ -93,9 +93,7 @@ export class ReservationQueue {
   }
 
   #count({ owner }: ReservationRequest, change: number): void {
-    const places = (this.#placesByOwner.get(owner) ?? 0) + change;
-    if (places === 0) this.#placesByOwner.delete(owner);
-    else this.#placesByOwner.set(owner, places);
+    addCount(this.#placesByOwner, owner, change);
     this.#places += change;
   }
 

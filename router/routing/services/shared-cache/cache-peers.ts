@@ -9,8 +9,8 @@ import {
   encodeCacheResponse,
   hasFeature,
   nodeOf,
-  ProtocolError,
   sharedCacheMethod,
+  tryDecode,
 } from "#proto";
 import type { RpcHandler } from "#transport";
 import type { Context } from "../../core/calls/call.ts";
@@ -88,16 +88,7 @@ export class CachePeers {
       const node = nodeOf(address);
       if (!result.ok && result.reason === "timeout" && node !== undefined)
         peers.recordTimeout(node, sentAtMs);
-      done(result.ok ? responseIn(result.body) : undefined);
+      done(result.ok ? tryDecode(decodeCacheResponse, result.body) : undefined);
     });
-  }
-}
-
-function responseIn(body: Uint8Array): CacheResponse | undefined {
-  try {
-    return decodeCacheResponse(body);
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined;
-    throw error;
   }
 }

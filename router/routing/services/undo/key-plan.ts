@@ -3,6 +3,7 @@
  * @module
  */
 import {
+  containsRange,
   type Extent,
   equalBytes,
   extents,
@@ -15,7 +16,6 @@ import {
   type TxnOp,
 } from "#proto";
 import type { KeyRange } from "../../core/routes/route-map.ts";
-import { covers } from "./ranges.ts";
 import { type Span, Spans } from "./spans.ts";
 import type { KeySummary, RunEnd, UndoneKey, UndoResult, UndoSelection } from "./types.ts";
 
@@ -406,5 +406,5 @@ function isWithin(key: Uint8Array, extent: Extent, range: KeyRange): boolean {
   if (extent === extents.oneKey) return true;
   if (extent === extents.severalKeyspaces) return false;
   const prefix = key.subarray(0, extent - 1);
-  return covers(range, { start: prefix, end: prefixEnd(prefix) ?? noBytes });
+  return containsRange(range, { start: prefix, end: prefixEnd(prefix) ?? noBytes });
 }

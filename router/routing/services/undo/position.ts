@@ -3,9 +3,9 @@
  * @module
  */
 import { keyAfter, noBytes, prefixEnd, timeMicrosMax } from "#proto";
+import { hullOf } from "../../core/routes/key-ranges.ts";
 import type { KeyRange } from "../../core/routes/route-map.ts";
 import type { KeyChanges } from "./key-plan.ts";
-import { hull } from "./ranges.ts";
 import type { PageBudget, UndoPosition } from "./types.ts";
 
 /** A round reads until it has more keys or bytes than this, and then writes them. */
@@ -74,7 +74,7 @@ export function withLinkedKey(at: UndoPosition, { key, bytes, lastMicros }: KeyC
     ...at,
     linkedKeys: at.linkedKeys + 1,
     linkedBytes: at.linkedBytes + bytes,
-    linkedRange: at.linkedKeys === 0 ? { start, end } : hull(at.linkedRange, { start, end }),
+    linkedRange: at.linkedKeys === 0 ? { start, end } : hullOf(at.linkedRange, { start, end }),
     linkedUntilMicros: Math.max(at.linkedUntilMicros, lastMicros),
   };
 }

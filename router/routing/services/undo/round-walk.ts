@@ -4,11 +4,11 @@
  */
 import { equalBytes, keyAfter, type ListedVersion, type SliceStart } from "#proto";
 import { all, type Procedure } from "../../core/procedure.ts";
+import { hasKey, intersection, rangeOfKey } from "../../core/routes/key-ranges.ts";
 import type { KeyRange } from "../../core/routes/route-map.ts";
 import type { VersionsIntent, VersionsPage } from "../../data/past/listing.ts";
 import { parseKey } from "./collections/format.ts";
 import { KeyChanges, matchesTransaction, type PlanRules, timesOf } from "./key-plan.ts";
-import { hasKey, intersection, rangeOfKey } from "./ranges.ts";
 import type { UndoPosition, UndoStart } from "./types.ts";
 
 export interface WalkAccess {

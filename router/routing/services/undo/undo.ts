@@ -2,6 +2,7 @@ import { type Attribution, compareBytes, formatTime, noBytes, type TxnOp } from 
 import type { Context } from "../../core/calls/call.ts";
 import type { Failure, TxnOutcome } from "../../core/outcome.ts";
 import { type Procedure, ProcedureFailure, rejection, wait } from "../../core/procedure.ts";
+import { hasKey } from "../../core/routes/key-ranges.ts";
 import type { TxnIntent } from "../../core/txn.ts";
 import { withAction, workingShare } from "../../data/bulk-writes.ts";
 import { Batches, type Finished } from "./batches.ts";
@@ -9,7 +10,6 @@ import { Collections } from "./collections/collections.ts";
 import type { KeyPlan } from "./key-plan.ts";
 import { keptSpansMax, settle } from "./linked.ts";
 import { divided, firstPosition, nextPass, roundKeysMax } from "./position.ts";
-import { hasKey } from "./ranges.ts";
 import { outOfTime, type ReadBackend, UndoReader } from "./reader.ts";
 import { RoundPlan } from "./round-plan.ts";
 import { Spans } from "./spans.ts";

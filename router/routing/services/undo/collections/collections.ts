@@ -2,11 +2,12 @@
  * Finds the collections among the keys of a round, and plans each key by its role (R99).
  * @module
  */
-import type { StoredValue, TxnOp } from "#proto";
+
+import { containsRange, type StoredValue, type TxnOp } from "#proto";
 import type { Procedure } from "../../../core/procedure.ts";
+import { hasKey } from "../../../core/routes/key-ranges.ts";
 import type { KeyRange } from "../../../core/routes/route-map.ts";
 import { type KeyChanges, type KeyPlan, skipped } from "../key-plan.ts";
-import { covers, hasKey } from "../ranges.ts";
 import { inBatches } from "../writes.ts";
 import { Collection, type KeyReader } from "./collection.ts";
 import { isEntry, keyOf, parseDefinition, parseKey, rangeOf } from "./format.ts";
@@ -63,7 +64,7 @@ export class Collections {
     const { name = "", part } = parseKey(changes.key) ?? {};
     const { range } = this.#access;
     // A selection of all records implies their lists and entries.
-    const scope = covers(range, rangeOf(name, "records/")) ? [range, rangeOf(name)] : [range];
+    const scope = containsRange(range, rangeOf(name, "records/")) ? [range, rangeOf(name)] : [range];
     const plan = changes.plan(() => false, scope);
     if (plan === undefined) return undefined;
     const opened = this.#opened.get(name);
