@@ -29,6 +29,8 @@ class Balanced {
   /** The number of connections that the balancer has accepted. */
   connections = 0;
   kv = new Kvorum();
+  /** A client without `batching`. */
+  plain = new Kvorum();
   readonly clock = new ClientFixture();
   readonly #sockets: Socket[] = [];
   #onSwallowed = (): void => {};
@@ -56,10 +58,10 @@ class Balanced {
     const url = `http://127.0.0.1:${port}`;
     const seams = { nowMs: () => b.clock.nowMs, after: b.clock.after.bind(b.clock) };
     b.kv = new Kvorum({ url, seams });
-    const plain = new Kvorum({ url, seams, batching: false });
+    b.plain = new Kvorum({ url, seams, batching: false });
     const keys = Array.from({ length: 8 }, (_, i) => `k${i}`);
     await Promise.all(
-      keys.flatMap((key) => [plain.put(key, 1), plain.increment(key), plain.admin.getCluster()]),
+      keys.flatMap((key) => [b.plain.put(key, 1), b.plain.increment(key), b.plain.admin.getCluster()]),
     );
     return b;
   }
@@ -102,10 +104,18 @@ it("concurrent calls share their new connection", async () => {
   expect(b.connections - before).toBe(1);
 });
 
-it("a watch is established on a new connection", async () => {
+it("a channel for watches starts on a new connection", async () => {
   const b = await Balanced.start();
   b.hang();
   const watch = b.kv.watch({ prefix: "a" })[Symbol.asyncIterator]();
+  expect(await Promise.race([watch.next(), b.swallowed()])).toMatchObject({ value: { type: "ready" } });
+  await watch.return?.();
+});
+
+it("a plain watch is established on a new connection", async () => {
+  const b = await Balanced.start();
+  b.hang();
+  const watch = b.plain.watch({ prefix: "a" })[Symbol.asyncIterator]();
   const first = watch.next();
   await b.swallowed();
   b.clock.advance(3_400);

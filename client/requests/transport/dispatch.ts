@@ -54,6 +54,8 @@ export function upgrade(
     hasEnded = true;
     onEnd(result);
   };
+  // An invalid request fails, and a mock responds, before `dispatch` returns.
+  const endLater = (result: Upgrade): void => queueMicrotask(() => end(result));
   getGlobalDispatcher().dispatch(optionsOf(url, { method: "GET", headers, body: null }, protocol), {
     onConnect(abortRequest) {
       abort = abortRequest;
@@ -66,12 +68,11 @@ export function upgrade(
       end(isAccepted ? { socket: socket as Socket } : { status });
     },
     onHeaders(status) {
-      end({ status });
-      cancel();
+      endLater({ status });
+      abort?.();
       return true;
     },
-    // A dispatcher reports an invalid request before `dispatch` returns.
-    onError: (error) => queueMicrotask(() => end({ error })),
+    onError: (error) => endLater({ error }),
   });
   return cancel;
 }

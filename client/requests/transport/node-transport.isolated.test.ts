@@ -8,6 +8,7 @@ import {
   Agent,
   type Dispatcher,
   getGlobalDispatcher,
+  MockAgent,
   ProxyAgent,
   RetryAgent,
   setGlobalDispatcher,
@@ -39,6 +40,9 @@ async function serve(listener: RequestListener) {
   };
 }
 
+const pem = (name: string) =>
+  readFileSync(new URL(`../../../transport/testing/${name}.pem`, import.meta.url));
+const progress = '{"type":"progress","token":"t"}\n';
 const written: RequestListener = (_request, response) => response.end('{"revision":1}');
 
 it("in Node, calls bypass fetch and reuse their connections", async () => {
@@ -72,7 +76,7 @@ it("the user and password of an address are sent, unless there is a token", asyn
 
 it("the proxy of the global dispatcher carries calls and watches, also if it is set later", async () => {
   const target = await serve(({ url }, response) =>
-    url?.includes("/watch?") ? response.write('{"type":"progress","token":"t"}\n') : response.end("{}"),
+    url?.includes("/watch?") ? response.write(progress) : response.end("{}"),
   );
   const proxy = await serve(written);
   proxy.server.on("connect", (_request, socket) => {
@@ -88,8 +92,6 @@ it("the proxy of the global dispatcher carries calls and watches, also if it is 
 });
 
 it("the TLS options of the global dispatcher apply", async () => {
-  const pem = (name: string) =>
-    readFileSync(new URL(`../../../transport/testing/${name}.pem`, import.meta.url));
   const server = https.createServer({ key: pem("key"), cert: pem("certificate") }, written);
   await once(server.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => server.close().closeAllConnections());
@@ -97,6 +99,32 @@ it("the TLS options of the global dispatcher apply", async () => {
   await expect(kv.put("a", 1)).rejects.toThrow("certificate");
   useDispatcher(new Agent({ connect: { ca: pem("authority") } }));
   expect(await kv.put("a", 1)).toMatchObject({ revision: 1 });
+});
+
+it("the mocks of the global dispatcher serve calls and watches at once", async () => {
+  const { url, connections } = await serve(written);
+  const agent = new MockAgent();
+  const original = getGlobalDispatcher();
+  setGlobalDispatcher(agent);
+  onTestFinished(() => setGlobalDispatcher(original));
+  agent.disableNetConnect();
+  agent.get(url).intercept({ method: "PUT", path: /kv/ }).reply(200, { revision: 7 });
+  agent.get(url).intercept({ path: /watch/ }).reply(200, progress).times(2);
+  // A handshake that failed silently would end only after a second.
+  const kv = new Kvorum({ url, retry: false, timeout: 900 });
+  expect(await kv.put("a", 1)).toMatchObject({ revision: 7 });
+  for await (const event of kv.watch({ prefix: "a" })) if (event.type === "ready") break;
+  expect(connections()).toBe(0);
+});
+
+it("the option fetch carries every call and watch", async () => {
+  const { url, connections } = await serve(written);
+  const fetch = async (target: string) =>
+    new Response(target.includes("/watch?") ? progress : '{"revision":7}');
+  const kv = new Kvorum({ url, fetch });
+  expect(await kv.put("a", 1)).toMatchObject({ revision: 7 });
+  for await (const event of kv.watch({ prefix: "a" })) if (event.type === "ready") break;
+  expect(connections()).toBe(0);
 });
 
 it("no timeout of the dispatcher applies to a call or a watch", async () => {

@@ -16,6 +16,7 @@ import {
   FrameReader,
 } from "./frames.ts";
 import { HeadFields, type HttpInit, type HttpResponse } from "./http.ts";
+import { closeIdleConnections } from "./idle-connections.ts";
 import { IncomingResponse } from "./incoming.ts";
 
 /** Captures the origin, a proxy's path prefix, and the target. */
@@ -86,6 +87,9 @@ class Channel {
   /** @param credentials - the headers of the token */
   constructor(key: string, address: string, credentials: HttpInit["headers"]) {
     this.#key = key;
+    // A server upgrades only a connection on its fast path (ADR 6). An idle one may have left that, at a
+    // rejected token or at a request of the program's own `fetch`.
+    closeIdleConnections(address);
     const cancel = upgrade(`${address}/v1/watch`, channelProtocol, credentials, this.#onHandshake);
     this.#state = { kind: "handshake", cancel };
     this.#handshakeTimer = setTimeout(() => this.retire(), handshakeMs).unref();
