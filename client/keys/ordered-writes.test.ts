@@ -1,4 +1,6 @@
 import { expect, it } from "vitest";
+import type { Kvorum } from "../kvorum.ts";
+import { op } from "../requests/operations.ts";
 import { ClientFixture } from "../testing/fixture.ts";
 
 it("R122: each write of a series has its own timeout", async () => {
@@ -12,4 +14,19 @@ it("R122: each write of a series has its own timeout", async () => {
     { reason: { code: "timeout", outcome: "unknown" } },
     { value: { revision: 3 } },
   ]);
+});
+
+it.each<[string, (kv: Kvorum) => Promise<unknown>]>([
+  ["txn", (kv) => kv.txn({ then: [op.put("dead", 1), op.put("shared", 1)] })],
+  ["batch", (kv) => kv.batch([op.put("dead", 1), op.put("shared", 1)])],
+])("R122: a put waits behind a %s on a dead shard only if they share a key", async (_, write) => {
+  const f = new ClientFixture({ urls: "http://n1", retry: false, leaderRouting: false });
+  f.answer = ({ body }) => (body.includes("dead") ? "silence" : { body: { revision: 1 }, afterMs: 1 });
+  const stuck = write(f.kv).catch(() => f.nowMs);
+  const putAt = (ms: number, key: string) =>
+    new Promise<void>((go) => f.after(ms, go))
+      .then(() => f.kv.put(key, 1, { timeout: "1m" }))
+      .then(() => f.nowMs);
+  const endsMs = await f.settle(Promise.all([stuck, putAt(100, "shared"), putAt(200, "healthy")]));
+  expect(endsMs).toEqual([10_000, 10_001, 201]);
 });
