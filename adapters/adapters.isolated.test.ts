@@ -61,7 +61,9 @@ it("an adapter takes a client or addresses instead of options", async () => {
   const server = createServer((_, response) => response.setHeader("content-type", "text/plain").end("1"));
   await once(server.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => server.close().closeAllConnections());
-  const urls = ["", "/other"].map((path) => `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`);
+  const urls = ["", "/other"].map(
+    (path) => `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`,
+  );
   for (const argument of [urls, urls.join(), { url: urls[0] }]) {
     expect(await new KeyvKvorum(argument).get("a")).toBe("1");
   }

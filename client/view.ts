@@ -35,13 +35,13 @@ import { type Undone, type UndoOptions, undo } from "./keys/undo.ts";
 import { grantLease } from "./locks/lease.ts";
 import { acquireLock } from "./locks/lock.ts";
 import { runCallback } from "./transactions/callback/run.ts";
-import type { Tx, TxOptions } from "./transactions/callback/types.ts";
+import type { Tx, TxOptions, WholeKeys } from "./transactions/callback/types.ts";
 import { openSnapshot, type Snapshot, type SnapshotOptions } from "./snapshots/snapshot.ts";
 import { inView, queueMethods } from "./queues/jobs/arguments.ts";
 import { QueueStore } from "./queues/jobs/store.ts";
 import type { QueueOptions } from "./queues/jobs/types.ts";
 import { JobQueue } from "./queues/queue.ts";
-import type { Queue, QueueClient } from "./queues/types.ts";
+import type { Queue } from "./queues/types.ts";
 import { collectionSignature, nameInView } from "./collections/arguments.ts";
 import { openCollection } from "./collections/collection.ts";
 import type { AnyIndexes, Collection, CollectionOptions } from "./collections/types.ts";
@@ -235,7 +235,7 @@ export class View<T = Value> extends TypedKeys<T> {
 }
 
 /** A queue or collection names whole keys, and passes the transactions of its view to its callers. */
-function wholeKeysOf(space: Space): QueueClient {
+function wholeKeysOf(space: Space): WholeKeys {
   const view = new View(space, anyValue);
   const keys = new TypedKeys({ ...space, scope: "" }, "", anyValue);
   return Object.assign(keys, { transaction: view.transaction.bind(view) });

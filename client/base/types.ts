@@ -237,7 +237,7 @@ export interface Scan<T> extends Listing<Entry<T>> {
   pages(): AsyncIterable<Page<T>>;
 }
 
-/** The option of a scan that lists one level of keys. A server of release 0.8 rejects it. */
+/** The option of a scan that lists one level of keys. */
 export interface Delimited {
   /**
    * 1 to 256 bytes, such as `"/"`. The keys that contain it after the range's prefix are replaced by their

@@ -7,7 +7,7 @@ import { type Code, type ErrorFacts, KvorumError } from "../base/errors.ts";
 import { getOrCreate } from "../base/maps.ts";
 import type { Call, Keys, Value } from "../base/types.ts";
 import type { Caller } from "../requests/caller.ts";
-import type { Tx, TxKeys, TxOptions } from "../transactions/callback/types.ts";
+import type { Tx, TxKeys, WholeKeys } from "../transactions/callback/types.ts";
 import { TxRoot } from "../transactions/callback/view.ts";
 import { idOf } from "../transactions/commit-slots.ts";
 import { anyValue, type Codec, text } from "../values/codec.ts";
@@ -30,11 +30,6 @@ export interface StoredIndex {
 }
 
 export type Definition = readonly StoredIndex[];
-
-/** Keys are whole, but a transaction is one of the collection's view. */
-export interface Client extends Keys<Value> {
-  transaction<R>(callback: (tx: Tx) => R | Promise<R>, options?: TxOptions): Promise<R>;
-}
 
 /** The keys of a collection. */
 export interface Views<T> {
@@ -60,7 +55,7 @@ export interface TxViews<T> {
 
 /** A collection as this process declares it. */
 export interface Declared<T> {
-  readonly kv: Client;
+  readonly kv: WholeKeys;
   readonly caller: Caller;
   readonly keyspace: string;
   /** With the prefix of the view that has opened the collection. */

@@ -7,9 +7,8 @@ import type { Call, HistoryOptions, Listing } from "../base/types.ts";
 import type { Caller, Query } from "../requests/caller.ts";
 import { type ChangePart, type ChangesPage, partsHeaders, takeChanges } from "../requests/change-parts.ts";
 import type { Deadline } from "../requests/deadline.ts";
-import { retryPage } from "../requests/pages.ts";
-import { arrayOf, pageLimit, type ScannedItem } from "../requests/scan.ts";
-import { callJson } from "../requests/space.ts";
+import { callPage } from "../requests/pages.ts";
+import { listingOf, pageLimit, type ScannedItem } from "../requests/scan.ts";
 
 type Item = ScannedItem & { readonly time: number };
 
@@ -24,24 +23,18 @@ export function listChanges<E>(
   const { since, until, by, action, type, order } = options;
   const readPage = (cursor: string | undefined, limit: number): Promise<ChangesPage<Item>> => {
     const query = { since, until, by, action, type, order, cursor, limit } as Query;
-    return retryPage(caller, options, cursor !== undefined, () =>
-      callJson(caller, { method: "GET", path, query, headers: partsHeaders }, options),
-    );
+    return callPage(caller, { method: "GET", path, query, headers: partsHeaders }, options);
   };
-  const listing: Listing<E> = {
-    toArray: () => arrayOf(listing),
-    async *[Symbol.asyncIterator]() {
-      const parts: ChangePart<Item>[] = [{}];
-      for (let left = options.limit ?? Number.POSITIVE_INFINITY; left > 0; ) {
-        const items = await takeChanges(parts, Math.min(left, pageLimit), readPage);
-        if (items.length === 0) return;
-        const entries = (await Promise.all(items.map(read))).filter((entry) => entry !== null);
-        left -= entries.length;
-        yield* entries;
-      }
-    },
-  };
-  return listing;
+  return listingOf(async function* () {
+    const parts: ChangePart<Item>[] = [{}];
+    for (let left = options.limit ?? Number.POSITIVE_INFINITY; left > 0; ) {
+      const items = await takeChanges(parts, Math.min(left, pageLimit), readPage);
+      if (items.length === 0) return;
+      const entries = (await Promise.all(items.map(read))).filter((entry) => entry !== null);
+      left -= entries.length;
+      yield* entries;
+    }
+  });
 }
 
 /**
@@ -56,12 +49,11 @@ export async function finishPurge(
   options: Call,
   deadline: Deadline,
 ): Promise<void> {
+  const call = (): Call => (options.timeout === undefined ? options : deadline.call());
   try {
     for (let page = { cursor }; page.cursor !== null; ) {
       const request = { method: "DELETE", path, query: { purge: true, cursor: page.cursor } } as const;
-      page = await retryPage(caller, options, true, () =>
-        callJson<typeof page>(caller, request, options.timeout === undefined ? options : deadline.call()),
-      );
+      page = await callPage<typeof page>(caller, request, options, call);
     }
   } catch (error) {
     throwAfterPart(error, "delete: old versions remain; repeat the call");

@@ -3,12 +3,11 @@ import type { Call, Labelled } from "../base/types.ts";
 import { type Caller, type Reader, type Request, replyOf } from "../requests/caller.ts";
 import { Deadline } from "../requests/deadline.ts";
 import { type Problem, Unfinished } from "../requests/failure.ts";
-import { retryPage } from "../requests/pages.ts";
+import { callPage, retryPage } from "../requests/pages.ts";
 import { pageLimit } from "../requests/scan.ts";
-import { callJson } from "../requests/space.ts";
 import { type HttpResponse, jsonOf } from "../requests/transport/http.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
-import { type RecordedPage, recount } from "./recount.ts";
+import { recount } from "./recount.ts";
 
 interface Page {
   readonly deleted: number;
@@ -77,21 +76,11 @@ export async function deletePages(
   if (!isInDoubt) return { deleted };
   if (last.action !== undefined && (since !== undefined || options.action === undefined)) {
     const path = request.path.replace("/scan?", "/history?");
+    const selection = { action, since, type: "delete", order: "key", values: false, limit: pageLimit };
     try {
-      const recorded = await recount(caller.seams.nowMs() - startMs, (cursor) => {
-        const query = {
-          action,
-          since,
-          type: "delete",
-          order: "key",
-          values: false,
-          limit: pageLimit,
-          cursor,
-        };
-        return retryPage(caller, options, cursor !== undefined, () =>
-          callJson<RecordedPage>(caller, { method: "GET", path, query }, call()),
-        );
-      });
+      const recorded = await recount(caller.seams.nowMs() - startMs, (cursor) =>
+        callPage(caller, { method: "GET", path, query: { ...selection, cursor } }, options, call),
+      );
       if (recorded >= deleted) return { deleted: recorded };
     } catch {
       // The range is deleted, and only its count is uncertain.

@@ -41,7 +41,7 @@ import type { Request } from "../requests/caller.ts";
 import { partsHeaders } from "../requests/change-parts.ts";
 import { Deadline } from "../requests/deadline.ts";
 import { encodedNow, op, type PutOperationOptions } from "../requests/operations.ts";
-import { retryPage } from "../requests/pages.ts";
+import { callPage } from "../requests/pages.ts";
 import { PagedListing, type ScannedItem } from "../requests/scan.ts";
 import {
   addSpans,
@@ -314,9 +314,7 @@ export class TypedKeys<T> implements Keys<T> {
     let count = 0;
     for (let cursor: string | undefined; ; ) {
       const request = { method: "GET", path: target, query: { ...freshness(options), cursor } } as const;
-      const part = await retryPage(caller, options, cursor !== undefined, () =>
-        callJson<{ count: number; cursor: string | null }>(caller, request, options),
-      );
+      const part = await callPage<{ count: number; cursor: string | null }>(caller, request, options);
       count += part.count;
       if (part.cursor === null) return count;
       cursor = part.cursor;

@@ -1,11 +1,12 @@
+import type { WholeKeys } from "../transactions/callback/types.ts";
 import type { QueueStore } from "./jobs/store.ts";
 import type { Slots } from "./slots.ts";
-import type { Job, QueueClient, Rate } from "./types.ts";
+import type { Job, Rate } from "./types.ts";
 import type { Yielding } from "./yielding.ts";
 
 /** A queue, and the client through which it was opened. */
 export interface OpenQueue<T> {
-  readonly client: QueueClient;
+  readonly client: WholeKeys;
   readonly store: QueueStore<T>;
 }
 

@@ -2,10 +2,10 @@ import { addChecks } from "../arguments/check.ts";
 import type { Call, Listing } from "../base/types.ts";
 import { Deadline } from "../requests/deadline.ts";
 import { type Operation, op, when } from "../requests/operations.ts";
-import { arrayOf } from "../requests/scan.ts";
+import { listingOf } from "../requests/scan.ts";
 import { addSpans, type Subject } from "../requests/space.ts";
 import { txQueue } from "../transactions/callback/jobs.ts";
-import type { Tx } from "../transactions/callback/types.ts";
+import type { Tx, WholeKeys } from "../transactions/callback/types.ts";
 import { TxRoot } from "../transactions/callback/view.ts";
 import { guardWrites, outsideTransaction } from "../transactions/outside-writes.ts";
 import { sendTransaction } from "../transactions/txn.ts";
@@ -23,7 +23,6 @@ import type {
   Job,
   JobInfo,
   Queue,
-  QueueClient,
   QueueCounts,
   Schedule,
   ScheduleOptions,
@@ -57,7 +56,7 @@ export class JobQueue<T> implements Queue<T> {
     addChecks(JobQueue.prototype, "", (queue) => queue.#queue.store.space.caller, methods);
   }
 
-  constructor(client: QueueClient, store: QueueStore<T>) {
+  constructor(client: WholeKeys, store: QueueStore<T>) {
     this.#queue = { client, store };
   }
 
@@ -99,7 +98,7 @@ export class JobQueue<T> implements Queue<T> {
   }
 
   schedules(call?: Call): Listing<Schedule<T>> {
-    return listing(() => listSchedules(this.#queue, call));
+    return listingOf(() => listSchedules(this.#queue, call));
   }
 
   unschedule(name: string, call?: Call): Promise<boolean> {
@@ -130,7 +129,7 @@ export class JobQueue<T> implements Queue<T> {
   }
 
   failed(call?: Call): Listing<FailedJob<T>> {
-    return listing(() => listFailed(this.#queue, call));
+    return listingOf(() => listFailed(this.#queue, call));
   }
 
   retry(id: string, call?: Call): Promise<boolean> {
@@ -150,8 +149,4 @@ export class JobQueue<T> implements Queue<T> {
     const then = Array.from({ length: partitionsMax }, (_, i) => change(prefixOf(i) + pausedKey));
     return sendTransaction(space, { then }, true, call);
   }
-}
-
-function listing<Item>(list: () => AsyncGenerator<Item>): Listing<Item> {
-  return { [Symbol.asyncIterator]: list, toArray: () => arrayOf(list()) };
 }

@@ -1,5 +1,5 @@
-import type { Call, Duration, Keys, Listing, Value, Writable } from "../base/types.ts";
-import type { Tx, TxOptions } from "../transactions/callback/types.ts";
+import type { Call, Duration, Listing, Writable } from "../base/types.ts";
+import type { Tx } from "../transactions/callback/types.ts";
 import type { AddOptions, TxQueue } from "./jobs/types.ts";
 
 /** The result of `add`. */
@@ -215,9 +215,4 @@ export interface Queue<T> {
    * @returns false if none has this id
    */
   remove(id: string, options?: Call): Promise<boolean>;
-}
-
-/** What a queue uses of its client. Keys are whole, but a transaction is one of the queue's view. */
-export interface QueueClient extends Keys<Value> {
-  transaction<R>(callback: (tx: Tx) => R | Promise<R>, options?: TxOptions): Promise<R>;
 }

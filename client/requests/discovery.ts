@@ -177,7 +177,7 @@ export class Discovery {
     this.#use(nodes.filter(({ isUp }) => isUp !== undefined));
     if (isListed && this.#nodes.length === 0) {
       warn?.(
-        `discovery: no node responds over ${this.#scheme} at the address that it advertises, so only the given addresses are used; check the nodes' --advertise and release`,
+        `discovery: no node responds over ${this.#scheme} at the address that it advertises, so only the given addresses are used; check the nodes' --advertise`,
       );
     }
   }

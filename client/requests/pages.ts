@@ -1,6 +1,7 @@
 import { KvorumError } from "../base/errors.ts";
 import type { Call } from "../base/types.ts";
-import type { Caller } from "./caller.ts";
+import type { Caller, Request } from "./caller.ts";
+import { callJson } from "./space.ts";
 
 /** How many of the client's timeouts a page may take. With the default of 10 s, that is a minute. */
 const pageCallsMax = 6;
@@ -32,4 +33,18 @@ export async function retryPage<T>(
       if (!mayRepeat || !isTransient || calls === pageCallsMax) throw inDoubt ?? error;
     }
   }
+}
+
+/**
+ * Requests a page of JSON by `retryPage`. The operation has begun if the request has a cursor.
+ * @param call - returns the options of each call, if they share a deadline
+ */
+export function callPage<T>(
+  caller: Caller,
+  request: Request,
+  options: Call,
+  call = (): Call => options,
+): Promise<T> {
+  const hasBegun = request.query?.["cursor"] !== undefined;
+  return retryPage(caller, options, hasBegun, () => callJson<T>(caller, request, call()));
 }

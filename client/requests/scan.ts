@@ -2,8 +2,7 @@ import type { Call, Listing, ScanOptions } from "../base/types.ts";
 import type { JsonBytes } from "../values/bytes.ts";
 import type { Item } from "../values/entry.ts";
 import type { Caller, Query } from "./caller.ts";
-import { retryPage } from "./pages.ts";
-import { callJson } from "./space.ts";
+import { callPage } from "./pages.ts";
 
 /** The most entries that one request asks for. */
 export const pageLimit = 1_000;
@@ -64,13 +63,16 @@ export class PagedListing<E> extends Paged<E> {
         path,
         query: { ...query, cursor, limit: Math.min(limit, pageLimit) },
       } as const;
-      const page = await retryPage(caller, options, cursor !== undefined, () =>
-        callJson<{ items: ScannedItem[]; cursor: string | null }>(caller, request, options),
-      );
+      const page = await callPage<{ items: ScannedItem[]; cursor: string | null }>(caller, request, options);
       const entries = (await Promise.all(page.items.map(read))).filter((entry) => entry !== null);
       return { entries, cursor: page.cursor };
     });
   }
+}
+
+/** @param list - starts each pass */
+export function listingOf<E>(list: () => AsyncGenerator<E>): Listing<E> {
+  return { [Symbol.asyncIterator]: list, toArray: () => arrayOf(list()) };
 }
 
 export async function arrayOf<E>(items: AsyncIterable<E>): Promise<E[]> {

@@ -130,7 +130,7 @@ export class JobSearch {
 
   /**
    * Skips the jobs that are due in the distant future, of which there can be very many. Such a job is at its
-   * origin, has a hint, or is from an older producer. Its id cannot have expired before it was first due.
+   * origin, has a hint, or was stored by 0.6.0. Its id cannot have expired before it was first due.
    */
   async *#delayed(prefix: string, fromMs: number): AsyncGenerator<Place> {
     const { space } = this.#queue;

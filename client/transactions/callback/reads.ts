@@ -248,7 +248,7 @@ function valuesOf(
   return new Map(keys.map((key, i) => [idOf(key), storedIn(items[i])]));
 }
 
-/** The server may be too old, out of snapshots, or deny the token. The reads themselves may still work. */
+/** The server may be out of snapshots, or deny the token. The reads themselves may still work. */
 function unavailable(error: unknown): undefined {
   if (!KvorumError.is(error)) throw error;
   return undefined;

@@ -4,6 +4,7 @@ import type {
   Entry,
   KeepTtl,
   Key,
+  Keys,
   Lease,
   Listing,
   Lock,
@@ -104,4 +105,9 @@ export interface Tx<T = Value> extends TxKeys<T> {
   queue<J>(name: string, codec: Codec<J>, options?: QueueOptions): TxQueue<J>;
   /** Returns the same transaction in another keyspace, under the same prefix. */
   keyspace(name: string): Tx<T>;
+}
+
+/** What a queue or collection uses of its client. Keys are whole, but a transaction is one of its view. */
+export interface WholeKeys extends Keys<Value> {
+  transaction<R>(callback: (tx: Tx) => R | Promise<R>, options?: TxOptions): Promise<R>;
 }
