@@ -25,7 +25,7 @@ async function listen(servers: readonly Server[]): Promise<number> {
 }
 
 /** Runs a function of a script as on a host that has these nodes, and whose NATS server is stopped. */
-async function runOnHost(script: string, name: string, nodes: readonly Server[]): Promise<void> {
+async function runOnHost(script: string, name: string, nodes: readonly Server[], flag = ""): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-script-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const http = `127.0.0.1:${await listen(nodes)}`;
@@ -36,7 +36,7 @@ async function runOnHost(script: string, name: string, nodes: readonly Server[])
   const definition = (new RegExp(`^${name}\\(\\) {$.*?^END\n}$`, "ms").exec(script)?.[0] ?? "")
     .replaceAll("/etc/kvorum", folder)
     .replace("4222", `${await freePorts(1)}`);
-  await promisify(execFile)("sh", ["-ec", `on() { $2; }\n${definition}\n${name} a 60`]);
+  await promisify(execFile)("sh", ["-ec", `on() { $2; }\n${definition}\n${name} a 60 ${flag}`]);
 }
 
 it("deploy.sh waits until every node of a host is ready", async () => {
@@ -45,6 +45,20 @@ it("deploy.sh waits until every node of a host is ready", async () => {
   const second = createServer(current, (_, response) => response.writeHead(statuses.shift() ?? 200).end());
   await runOnHost(deployScript, "await_ready", [first, second]);
   expect(statuses).toEqual([]);
+});
+
+it("deploy.sh --restart outlasts a broken response, and ends at the upgrade barrier (R141)", async () => {
+  const reasons = ["stop all nodes, save this node's keys", "stop all nodes and routers, and start them"];
+  let requests = 0;
+  const node = createServer(current, (_, response) => {
+    response.writeHead(503);
+    if (requests++ === 0) response.write("cut", () => response.socket?.end());
+    else response.end(reasons.shift());
+  });
+  await expect(runOnHost(deployScript, "await_ready", [node], "--restart")).rejects.toMatchObject({
+    stderr: expect.stringMatching(/and routers.*--restart-all/s),
+  });
+  expect(requests).toBe(3);
 });
 
 it("install.sh waits until every node of a host presents the new certificate", async () => {

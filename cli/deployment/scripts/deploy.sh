@@ -120,10 +120,10 @@ const options = { rejectUnauthorized: false, headers: { host: "localhost" } };
 let [ready, problem] = [0, "no response"];
 const address = () => http.replace(/\d+$/, (port) => Number(port) + ready);
 const report = () => console.error(address() + ": " + problem);
-const retry = (text) => {
-  problem = text;
+const retry = (cause) => {
+  problem = String(cause);
   // This node waits for all others, so further restarts would only take nodes away (R141).
-  if (process.argv[3] !== "--restart" || !text.includes("stop all nodes")) return setTimeout(poll, 200);
+  if (process.argv[3] !== "--restart" || !problem.includes("stop all nodes and routers")) return setTimeout(poll, 200);
   report();
   console.error("The other hosts are not restarted, and go on serving. Repeat the command with --restart-all in the place of --restart.");
   process.exit(1);
