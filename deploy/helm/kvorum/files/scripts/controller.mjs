@@ -97,6 +97,8 @@ async function removeEmptiedNodes({ set, pods }) {
 async function followCluster({ set }) {
   const { annotations = {} } = set.metadata;
   const { version, config } = await cluster();
+  // This pass must already know the version, or it would restart a pod of a cluster that is too old.
+  set.metadata.annotations = { ...annotations, [marks.version]: `${version}` };
   if (annotations[marks.version] !== `${version}`) await mark({ [marks.version]: `${version}` });
   if (set.spec.replicas < 3 || marks.replicated in annotations || variable("RAISE_REPLICAS") !== "true")
     return;
