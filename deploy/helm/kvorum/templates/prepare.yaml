@@ -35,7 +35,7 @@ metadata:
   name: {{ $name }}
   labels: {{- $labels | nindent 4 }}
   annotations: {{ toJson $early }}
-data: {{- (.Files.Glob "files/scripts/{api,causes,release,prepare}.mjs").AsConfig | nindent 2 }}
+data: {{- (.Files.Glob "files/scripts/{api,release,prepare}.mjs").AsConfig | nindent 2 }}
 ---
 apiVersion: batch/v1
 kind: Job

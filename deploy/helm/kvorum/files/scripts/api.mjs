@@ -27,14 +27,24 @@ export function messageOf(error) {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** @param {string} text - the body of an error of either API */
-function reasonOf(text) {
+/**
+ * The body of an error of either API. A cause is told by its field, because a text may be reworded.
+ * @typedef {object} Problem
+ * @property {string} [detail]
+ * @property {string} [message]
+ * @property {number} [missing_founders]
+ * @property {{ reason: string, too_few_replicas?: boolean }[]} [blockers]
+ */
+
+/**
+ * @param {string} text
+ * @returns {Problem} empty unless the text is JSON
+ */
+function problemOf(text) {
   try {
-    /** @type {{ detail?: string, message?: string, blockers?: { reason: string }[] }} */
-    const { detail, message, blockers = [] } = JSON.parse(text);
-    return [detail ?? message ?? text, ...new Set(blockers.map(({ reason }) => reason))].join("; ");
+    return { ...JSON.parse(text) };
   } catch {
-    return text;
+    return {};
   }
 }
 
@@ -46,9 +56,14 @@ export class Rejection extends Error {
    * @param {string} text
    */
   constructor(request, status, text) {
-    super(`${request}: ${status} ${reasonOf(text).slice(0, 2_000)}`);
+    const { detail, message, blockers = [], missing_founders: missingFounders = 0 } = problemOf(text);
+    const reasons = [detail ?? message ?? text, ...new Set(blockers.map(({ reason }) => reason))];
+    super(`${request}: ${status} ${reasons.join("; ").slice(0, 2_000)}`);
     this.status = status;
-    this.text = text;
+    /** `can-stop` has failed for a group that cannot do without any voter. */
+    this.hasTooFewReplicas = blockers.some((blocker) => blocker.too_few_replicas);
+    /** The node that responded waits for further founders. */
+    this.lacksFounders = missingFounders > 0;
   }
 }
 

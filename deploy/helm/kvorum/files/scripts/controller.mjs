@@ -16,7 +16,6 @@ import {
   undefinedIfNotFound,
   variable,
 } from "./api.mjs";
-import { hasTooFewReplicas } from "./causes.mjs";
 import { cluster, clusterName, mark, marks, members, ordinalOf, podsOf, statefulSet } from "./release.mjs";
 import { nextStep } from "./rollout.mjs";
 
@@ -47,7 +46,7 @@ async function whyNeeded(node) {
     if (!(error instanceof Rejection) || error.status >= 500) return messageOf(error);
     // A pod that has not joined is unknown, and a shard with one replica never passes the check. The restart
     // then waits until waiting can gain nothing.
-    const isFinal = error.status === 404 || hasTooFewReplicas(error);
+    const isFinal = error.status === 404 || error.hasTooFewReplicas;
     return isFinal ? await whyNotWhole().catch(messageOf) : error.message;
   }
 }

@@ -7,8 +7,7 @@
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { admin, adminList, log, messageOf, variable } from "./api.mjs";
-import { lacksFounders } from "./causes.mjs";
+import { admin, adminList, log, messageOf, Rejection, variable } from "./api.mjs";
 import {
   cluster,
   clusterName,
@@ -146,7 +145,10 @@ async function recommission(from) {
 
 /** Pods that still wait to found the cluster hold nothing. */
 function isUnfounded() {
-  return members().then(() => false, lacksFounders);
+  return members().then(
+    () => false,
+    (error) => error instanceof Rejection && error.lacksFounders,
+  );
 }
 
 /**
