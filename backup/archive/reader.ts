@@ -27,6 +27,7 @@ import {
   checkChain,
   decodeSegment,
   findTail,
+  readSegment,
   type Segment,
   type Tail,
   transactionsOf,
@@ -417,7 +418,7 @@ export class Archive {
   async #intactHead(from: number, to: number): Promise<Segment["head"] | undefined> {
     for (let number = from; number <= to; number++) {
       try {
-        return decodeSegment(this.store, this.id, number, await this.store.read(segmentName(number))).head;
+        return (await readSegment(this.store, this.id, number)).head;
       } catch (error) {
         if (!(error instanceof DamageError)) throw error;
       }

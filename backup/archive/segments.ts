@@ -108,6 +108,11 @@ export function decodeSegment(
   return { head, sha256, index, lines: lines.slice(2) };
 }
 
+/** @throws DamageError */
+export async function readSegment(store: Store, archive: string, number: number): Promise<Segment> {
+  return decodeSegment(store, archive, number, await store.read(segmentName(number)));
+}
+
 /** @throws DamageError unless `segment` continues `previous` */
 export function checkChain(store: Store, previous: Omit<Segment, "lines">, { head }: Segment): void {
   if (head.previous !== previous.sha256 || head.afterMicros !== previous.head.untilMicros)
@@ -180,7 +185,7 @@ function isBacklog(value: unknown): boolean {
 /** The time at which a segment ends; 0 if the segment is damaged. */
 export async function segmentEnd(store: Store, archive: string, number: number): Promise<number> {
   try {
-    return decodeSegment(store, archive, number, await store.read(segmentName(number))).head.untilMicros;
+    return (await readSegment(store, archive, number)).head.untilMicros;
   } catch (error) {
     asDamage(error);
     return 0;
@@ -227,16 +232,14 @@ export async function findTail(store: Store, archive: string): Promise<FoundTail
 }
 
 async function searchTail(store: Store, archive: string): Promise<FoundTail> {
-  const read = async (number: number): Promise<Segment> =>
-    decodeSegment(store, archive, number, await store.read(segmentName(number)));
   let damage: DamageError | undefined;
   let below = Number.POSITIVE_INFINITY;
   for await (const number of segmentNumbers(store, "descending")) {
     if (number >= below) continue;
     try {
-      const { head, sha256, index: own } = await read(number);
+      const { head, sha256, index: own } = await readSegment(store, archive, number);
       below = head.index;
-      const index = own ?? (await read(head.index)).index;
+      const index = own ?? (await readSegment(store, archive, head.index)).index;
       if (index === undefined) throw new DamageError(store, segmentName(head.index), "lacks its index");
       return { tail: { head, sha256, index }, damage };
     } catch (error) {

@@ -42,7 +42,6 @@ export interface ArchiverStatus {
   readonly bytes: number;
   readonly objects: number;
   readonly errors: Readonly<Record<"store" | "cluster", number>>;
-  readonly lastError: string;
   /** Why the archive cannot be relied on (R94). It names no object and no location. */
   readonly problem: string | undefined;
   readonly isDamaged: boolean;
@@ -88,14 +87,12 @@ export class Archiver {
 
   get status(): ArchiverStatus {
     const { clock, retries, keyspace } = this.#parts;
-    const { errors, lastError } = retries;
     const checkAgeMs = this.#supervision?.checkAgeMs;
     return {
       isActive: this.#appender !== undefined,
       lagMs: this.#lagMs,
       ...this.#stored,
-      errors,
-      lastError,
+      errors: retries.errors,
       problem: this.#problem,
       isDamaged: this.#appender?.health.isDamaged ?? false,
       isPartial: keyspace !== undefined,

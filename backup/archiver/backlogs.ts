@@ -1,5 +1,5 @@
 import { DamageError, segmentName } from "../archive/objects.ts";
-import { type Backlog, decodeSegment, type Tail, type TransactionPart } from "../archive/segments.ts";
+import { type Backlog, readSegment, type Tail, type TransactionPart } from "../archive/segments.ts";
 import type { Store } from "../base/store.ts";
 import { bufferedSizeMax, sizeOf, smallFeedSize } from "./feed-buffer.ts";
 
@@ -127,14 +127,13 @@ export class Backlogs {
       const isFull = [...this.#cursors.values()].reduce((sum, { size }) => sum + size, 0) >= bufferedSizeMax;
       if (isFull && lowest.loadedMicros > takenMicros) return;
       const segment = lowest.nextSegment;
-      const name = segmentName(segment);
-      const { head } = decodeSegment(store, last.archive, segment, await store.read(name));
+      const { head } = await readSegment(store, last.archive, segment);
       for (const [span, cursor] of this.#cursors) {
         const hasRoom = cursor === lowest || !isFull || cursor.size < smallFeedSize;
         if (cursor.nextSegment !== segment || !hasRoom) continue;
         const backlog = head.backlogs?.find((one) => one.span === span);
         if (backlog === undefined || backlog.afterMicros > (cursor.readMicros ?? backlog.afterMicros))
-          throw new DamageError(store, name, "does not continue the previous segment");
+          throw new DamageError(store, segmentName(segment), "does not continue the previous segment");
         advance(cursor, backlog);
       }
     }

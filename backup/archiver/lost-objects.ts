@@ -8,7 +8,7 @@ import { bridgeLostIndex, type Loss } from "../archive/losses.ts";
 import { archiveIdOf } from "../archive/lost-marker.ts";
 import { asDamage, encodeMarker, formatVersion, markerName, segmentName } from "../archive/objects.ts";
 import type { Archive } from "../archive/reader.ts";
-import { decodeSegment, segmentNumbers, type Tail } from "../archive/segments.ts";
+import { readSegment, segmentNumbers, type Tail } from "../archive/segments.ts";
 import type { Store } from "../base/store.ts";
 
 /**
@@ -31,10 +31,7 @@ export async function tailAfterLostIndex(archive: Archive): Promise<{ tail: Tail
   const { store, id, tail: known } = archive;
   const last = await lastSegment(store);
   if (last === undefined) return undefined;
-  const segment = await store
-    .read(segmentName(last))
-    .then((bytes) => decodeSegment(store, id, last, bytes))
-    .catch(asDamage);
+  const segment = await readSegment(store, id, last).catch(asDamage);
   if (segment instanceof Error) return undefined;
   const { head, sha256 } = segment;
   const missing = segmentName(head.index);
@@ -65,10 +62,7 @@ export async function findReplacedSegment(
   const { segment, afterMicros } = own.head;
   // Pruning frees numbers too, and nothing needs those.
   if (segment < (tail?.index.firstSegment ?? 0)) return undefined;
-  const next = await store
-    .read(segmentName(segment + 1))
-    .then((bytes) => decodeSegment(store, id, segment + 1, bytes))
-    .catch(asDamage);
+  const next = await readSegment(store, id, segment + 1).catch(asDamage);
   if (next instanceof Error || next.head.previous === own.sha256) return undefined;
   const detail = `the original ${segmentName(segment)} is missing, and another segment has its number`;
   return { kind: "segment", segment, reachedMicros: afterMicros, detail };

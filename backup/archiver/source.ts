@@ -88,7 +88,7 @@ export function clusterSource(client: Cluster, intervalMs: number, omitsTokens =
 }
 
 function factsOf({ name, serial, partition, tier, history_ms }: ApiType<"Keyspace">): KeyspaceFacts {
-  if (name === undefined || serial === undefined || partition === undefined)
+  if (serial === undefined)
     throw new BackupError("failed", "the list of keyspaces lacks a field: is this a Kvorum node?");
   return {
     name,

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Decrypter, Identity, Stanza } from "age-encryption";
-import { type Chunks, readableOf } from "./chunks.ts";
+import type { Chunks } from "./chunks.ts";
 
 export const versionLine: Buffer = Buffer.from("age-encryption.org/v1\n");
 /** A longer header counts as damage. The library itself has no limit. */
@@ -79,7 +79,7 @@ export async function* decryptFile(fileKey: Uint8Array, file: Chunks | readonly 
     }
   }
   try {
-    yield* await decrypter.decrypt(readableOf(input()));
+    yield* await decrypter.decrypt(ReadableStream.from(input()));
   } catch {
     throw inputError ?? new CiphertextError();
   }

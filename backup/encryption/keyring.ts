@@ -1,7 +1,7 @@
 import type { Encrypter } from "age-encryption";
 import { KeyError } from "../base/errors.ts";
 import { CiphertextError, decryptFile, headerBytesMax, type PrivateKey, versionLine } from "./age.ts";
-import { type Chunks, readableOf, withStart } from "./chunks.ts";
+import { type Chunks, withStart } from "./chunks.ts";
 
 /**
  * A stanza of this type, which other programs ignore, names the key by the start of its public key. The whole
@@ -53,7 +53,7 @@ export class Keyring {
   /** If `chunks` throws, the output lacks its last chunk, so that no reader takes it for complete. */
   async *encryptStream(chunks: Chunks): Chunks {
     this.#encrypter ??= encrypterTo(this.recipient);
-    yield* await (await this.#encrypter).encrypt(readableOf(chunks));
+    yield* await (await this.#encrypter).encrypt(ReadableStream.from(chunks));
   }
 
   /**

@@ -114,12 +114,12 @@ export class KeyspaceRestorer {
     const { shape } = saved;
     const needsSplits = shape.partition === "range" && !saved.isEvenlySplit;
     // The history starts with the keyspace, because a repeated restore changes no keyspace that it finds.
-    const history = { history_ms: this.#omitsHistory ? 0 : saved.historyMs };
+    const historyMs = this.#omitsHistory ? 0 : saved.historyMs;
     try {
       await sendOnce(this.#context.cluster, {
         method: "POST",
         path,
-        body: { name, ...shape, ...history, ...(needsSplits ? { shards: 1 } : {}) },
+        body: { name, ...shape, history_ms: historyMs, ...(needsSplits ? { shards: 1 } : {}) },
       });
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
