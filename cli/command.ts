@@ -70,7 +70,7 @@ export interface Command {
   /** The most common uses, for the help. */
   readonly examples: readonly string[];
   /** Takes `-- CMD…`, or with `always` requires it. */
-  readonly passes: boolean | "always";
+  readonly passes?: true | "always";
   readonly settings: readonly Setting<unknown>[];
   /**
    * The settings that decide what the command deletes or overwrites. It rejects two different values for one

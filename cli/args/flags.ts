@@ -15,7 +15,6 @@ import {
   integerSetting,
   labelsSetting,
   listSetting,
-  numberChoiceSetting,
   type Setting,
   sizeLimitSetting,
   switchSetting,
@@ -395,7 +394,7 @@ export const keyspaceShards: Setting<number> = integerSetting(
   1,
   65_536,
 );
-export const keyspaceReplicas: Setting<number> = numberChoiceSetting(
+export const keyspaceReplicas: Setting<number> = choiceSetting(
   {
     flag: "replicas",
     value: "N",
@@ -640,7 +639,7 @@ export const shards: Setting<number> = integerSetting(
   1,
   65_536,
 );
-export const replicas: Setting<number> = numberChoiceSetting(
+export const replicas: Setting<number> = choiceSetting(
   { flag: "replicas", value: "N", help: "replicas per shard in a new cluster: 1, 3 or 5 (default 3)" },
   [1, 3, 5],
 );
@@ -809,7 +808,7 @@ export const nodes: Setting<number> = integerSetting(
   1,
   devNodesMax,
 );
-export const devReplicas: Setting<number> = numberChoiceSetting(
+export const devReplicas: Setting<number> = choiceSetting(
   {
     flag: "replicas",
     value: "N",

@@ -11,7 +11,6 @@ import {
   integerSetting,
   labelsSetting,
   listSetting,
-  numberChoiceSetting,
   resolve,
   type Setting,
   type Sources,
@@ -187,8 +186,8 @@ describe("kinds of values", () => {
   it("choices and checks", () => {
     expect(parse(choiceSetting(named, ["hash", "range"]), "range")).toBe("range");
     expect(parse(choiceSetting(named, ["hash", "range"]), "Hash")).toBe("refused");
-    expect(parse(numberChoiceSetting(named, [1, 3, 5]), "5")).toBe(5);
-    expect(parse(numberChoiceSetting(named, [1, 3, 5]), "2")).toBe("refused");
+    expect(parse(choiceSetting(named, [1, 3, 5]), "5")).toBe(5);
+    expect(parse(choiceSetting(named, [1, 3, 5]), "2")).toBe("refused");
     expect(
       parse(
         textSetting(named, (text) => (text === "ok" ? undefined : "no")),

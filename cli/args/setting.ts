@@ -212,19 +212,13 @@ export function integerSetting(named: Valued, lowest: number, highest: number): 
   });
 }
 
-export function choiceSetting<const T extends string>(named: Valued, choices: readonly T[]): Setting<T> {
-  const setting = single(named, (text) => {
-    const choice = choices.find((each) => each === text);
-    if (choice === undefined) throw new BadValue(`expected ${choices.join(" or ")}, got ${quote(text)}`);
-    return choice;
-  });
-  return { ...setting, choices };
-}
-
-export function numberChoiceSetting(named: Valued, choices: readonly number[]): Setting<number> {
+export function choiceSetting<const T extends string | number>(
+  named: Valued,
+  choices: readonly T[],
+): Setting<T> {
   const setting = single(named, (text) => {
     const choice = choices.find((each) => String(each) === text);
-    if (choice === undefined) throw new BadValue(`expected ${choices.join(", ")}; got ${quote(text)}`);
+    if (choice === undefined) throw new BadValue(`expected ${choices.join(" or ")}, got ${quote(text)}`);
     return choice;
   });
   return { ...setting, choices: choices.map(String) };
@@ -408,4 +402,14 @@ export function pair(
   if (first === second) return undefined;
   const [given, missing] = first === undefined ? [other, one] : [one, other];
   throw new UsageError(`--${given.flag} needs --${missing.flag}`);
+}
+
+/**
+ * A variable or a file that is meant for other commands must not choose what this one reads or discards.
+ * @throws UsageError
+ */
+export function requireCommandLine(values: Values, command: string, settings: Setting<unknown>[]): void {
+  const stray = settings.find((setting) => !["flag", "default"].includes(values.source(setting)));
+  if (stray !== undefined)
+    throw new UsageError(`${command}: --${stray.flag} is valid only on the command line`);
 }

@@ -23,3 +23,17 @@ export function timeResolver(values: Values, nowMicros: () => Promise<number>): 
     return Math.max(Date.UTC(2000, 0) * 1_000, (await now) - given.agoMs * 1_000);
   };
 }
+
+const unitsMs = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000 } as const;
+
+/** Spells a duration as a flag or a request takes it, in the largest unit that loses nothing. */
+export function exactDuration(ms: number): string {
+  const [unit, unitMs] = Object.entries(unitsMs).find(([, each]) => ms % each === 0) ?? ["ms", 1];
+  return `${ms / unitMs}${unit}`;
+}
+
+/** Spells a duration as `--history` takes it. */
+export function historyText(ms: number): string {
+  if (ms === 0) return "off";
+  return ms === unitsMs.d ? "24h" : exactDuration(ms);
+}

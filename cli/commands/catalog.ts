@@ -10,8 +10,6 @@ import { salvageKeyspaceId, salvagePartition, salvageShard } from "./server/salv
 import { standbyCommands } from "./standby/catalog.ts";
 import { tokensCommand } from "./tokens/command.ts";
 
-const client = { passes: false, settings: set.clientSettings };
-
 /** All commands, in the order of the help text. */
 export const commands: readonly Command[] = [
   {
@@ -50,7 +48,6 @@ export const commands: readonly Command[] = [
     examples: [
       "kvorum node --name n1 --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --nats-token-file nats.token --token-file tokens --bootstrap-expect 3",
     ],
-    passes: false,
     settings: [
       set.name,
       set.cluster,
@@ -82,7 +79,6 @@ export const commands: readonly Command[] = [
     examples: [
       "kvorum host --name a --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --nats-token-file nats.token --token-file tokens --bootstrap-expect 3",
     ],
-    passes: false,
     settings: [
       set.hostName,
       set.hostNodes,
@@ -114,7 +110,6 @@ export const commands: readonly Command[] = [
     examples: [
       "kvorum router --cluster demo --nats nats://10.0.0.9:4222 --nats-token-file nats.token --http 127.0.0.1:7401",
     ],
-    passes: false,
     settings: [
       set.routerName,
       set.cluster,
@@ -139,7 +134,6 @@ export const commands: readonly Command[] = [
       "kvorum nats-config --cluster prod a.example b.example=4 c.example --client web.example=gate",
       "kvorum nats-config --cluster prod a.example=1-8 b.example=9-16 c.example=17-24    # for kvorum host",
     ],
-    passes: false,
     settings: [set.cluster, set.natsClient, set.config],
     load: async () => (await import("./server/nats-config.ts")).natsConfig,
   },
@@ -150,7 +144,7 @@ export const commands: readonly Command[] = [
     summary: "Show the health of the cluster",
     args: [],
     examples: ["kvorum status", "kvorum status --json"],
-    ...client,
+    settings: set.clientSettings,
     load: async () => (await import("./admin/status.ts")).status,
   },
   {
@@ -158,7 +152,6 @@ export const commands: readonly Command[] = [
     summary: "Show the hottest keys, the largest values and the busiest tokens of the last minute",
     args: [],
     examples: ["kvorum top    # refreshes on a terminal, until Ctrl-C", "kvorum top --limit 50 --json"],
-    passes: false,
     settings: [topRows, ...set.clientSettings],
     load: async () => (await import("./admin/top.ts")).top,
   },
@@ -175,7 +168,6 @@ export const commands: readonly Command[] = [
       "kvorum nodes decommission n4 --dry-run",
     ],
     actions: ["show", "can-stop", "drain", "undrain", "decommission", "recommission", "rm", "set"],
-    passes: false,
     settings: [...set.nodeActionSettings, within, ...set.clientSettings],
     load: async () => (await import("./admin/nodes.ts")).nodes,
   },
@@ -189,7 +181,6 @@ export const commands: readonly Command[] = [
       "kvorum shards move 3 --from n2 --to n4",
     ],
     actions: ["show", "split", "merge", "move", "transfer-leader", "scatter"],
-    passes: false,
     settings: [...set.shardActionSettings, ...set.clientSettings],
     load: async () => (await import("./admin/shards.ts")).shards,
   },
@@ -207,7 +198,6 @@ export const commands: readonly Command[] = [
       "kvorum keyspaces rm users --yes",
     ],
     actions: ["create", "set", "rm"],
-    passes: false,
     settings: [...set.keyspaceActionSettings, ...set.clientSettings],
     load: async () => (await import("./admin/keyspaces.ts")).keyspaces,
   },
@@ -217,7 +207,6 @@ export const commands: readonly Command[] = [
     args: ["[action]", "[id]"],
     examples: ["kvorum operations --state running", "kvorum operations wait 137"],
     actions: ["show", "wait", "cancel"],
-    passes: false,
     settings: [set.operationState, ...set.clientSettings],
     load: async () => (await import("./admin/operations.ts")).operations,
   },
@@ -226,7 +215,6 @@ export const commands: readonly Command[] = [
     summary: "Balance replicas and leaders across the nodes",
     args: [],
     examples: ["kvorum rebalance --dry-run", "kvorum rebalance", "kvorum rebalance --split"],
-    passes: false,
     settings: [split, set.dryRun, set.plan, set.wait, ...set.clientSettings],
     load: async () => (await import("./admin/operations.ts")).rebalance,
   },
@@ -235,7 +223,6 @@ export const commands: readonly Command[] = [
     summary: "Compact the stores of all nodes or the named ones, one at a time, to free disk space",
     args: ["[nodes...]"],
     examples: ["kvorum compact", "kvorum compact n1 n2", "kvorum compact --no-wait"],
-    passes: false,
     settings: [set.wait, ...set.clientSettings],
     load: async () => (await import("./admin/compact.ts")).compact,
   },
@@ -245,7 +232,6 @@ export const commands: readonly Command[] = [
     args: ["[action]", "[id]"],
     examples: ["kvorum scrub", "kvorum scrub shard 7", "kvorum scrub show", "kvorum scrub cancel"],
     actions: ["shard", "show", "cancel"],
-    passes: false,
     settings: [set.wait, ...set.clientSettings],
     load: async () => (await import("./admin/scrub.ts")).scrub,
   },
@@ -259,7 +245,6 @@ export const commands: readonly Command[] = [
       "kvorum config set split_bytes=64MiB down_after_ms=5m",
     ],
     actions: ["get", "set"],
-    passes: false,
     settings: [set.dryRun, ...set.clientSettings],
     load: async () => (await import("./admin/settings.ts")).liveSettings,
   },
@@ -268,7 +253,6 @@ export const commands: readonly Command[] = [
     summary: "Show which shard and nodes hold a key",
     args: ["<key>"],
     examples: ["kvorum locate greeting"],
-    passes: false,
     settings: [set.keyspace, ...set.clientSettings],
     load: async () => (await import("./admin/status.ts")).locate,
   },
@@ -277,7 +261,6 @@ export const commands: readonly Command[] = [
     summary: "Show where a key is stored, and the placement decisions that put it there",
     args: ["<key>"],
     examples: ["kvorum why greeting"],
-    passes: false,
     settings: [set.keyspace, ...set.clientSettings],
     load: async () => (await import("./admin/status.ts")).why,
   },
@@ -287,7 +270,6 @@ export const commands: readonly Command[] = [
     summary: "List the audit log, newest first: who changed the cluster, or deleted or restored keys",
     args: [],
     examples: ["kvorum audit", "kvorum audit --since 24h --by ci", "kvorum audit --type data --json"],
-    passes: false,
     settings: [audit.since, audit.until, audit.by, audit.type, audit.limit, ...set.clientSettings],
     load: async () => (await import("./admin/audit.ts")).audit,
   },
@@ -297,7 +279,6 @@ export const commands: readonly Command[] = [
     args: ["[action]", "[id]"],
     examples: ["kvorum archives", "kvorum archives base", "kvorum archives forget 5b1c9e0f7a2d"],
     actions: ["list", "base", "forget"],
-    passes: false,
     settings: [set.wait, ...set.clientSettings],
     load: async () => (await import("./admin/archives.ts")).archives,
   },
@@ -312,7 +293,6 @@ export const commands: readonly Command[] = [
       "kvorum recover /var/lib/kvorum --plan 1f0e…     # apply that plan",
       "kvorum recover /var/lib/kvorum --survey > n4    # summarize this node, to plan on another surviving host",
     ],
-    passes: false,
     settings: [set.plan, set.survey, set.json, set.config],
     load: async () => (await import("./server/recover.ts")).recover,
   },
@@ -323,7 +303,6 @@ export const commands: readonly Command[] = [
     examples: [
       "kvorum salvage /var/lib/kvorum --keyspace users > users.ndjson   # exit code 1: keys were skipped",
     ],
-    passes: false,
     settings: [set.keyspace, salvageShard, salvageKeyspaceId, salvagePartition, set.config],
     load: async () => (await import("./server/salvage.ts")).salvage,
   },
@@ -332,7 +311,6 @@ export const commands: readonly Command[] = [
     summary: "Kill a node of a temporary cluster under load, and verify that no write is lost",
     args: [],
     examples: ["kvorum demo      # exit code 1: a write was lost or applied twice, or a read was wrong"],
-    passes: false,
     settings: [set.config],
     load: async () => (await import("./dev/demo.ts")).demo,
   },
@@ -344,7 +322,6 @@ export const commands: readonly Command[] = [
       "kvorum bench",
       "kvorum bench --workload put --clients 256 --url http://a.example:7401,http://b.example:7401",
     ],
-    passes: false,
     settings: [set.workload, set.clients, set.seconds, set.valueBytes, ...set.clientSettings],
     load: async () => (await import("./data/bench.ts")).bench,
   },
@@ -353,7 +330,7 @@ export const commands: readonly Command[] = [
     summary: "Check this machine and the cluster for problems",
     args: [],
     examples: ["kvorum doctor"],
-    ...client,
+    settings: set.clientSettings,
     load: async () => (await import("./admin/doctor.ts")).doctor,
   },
   {
@@ -361,7 +338,6 @@ export const commands: readonly Command[] = [
     summary: "Print the version",
     args: [],
     examples: ["kvorum version --json"],
-    passes: false,
     settings: [set.json, set.config],
     load: async () => (await import("./version.ts")).version,
   },
@@ -373,7 +349,6 @@ export const commands: readonly Command[] = [
       "source <(kvorum completion bash)",
       "kvorum completion fish > ~/.config/fish/completions/kvorum.fish",
     ],
-    passes: false,
     settings: [set.config],
     load: async () => (await import("./completion.ts")).completion,
   },

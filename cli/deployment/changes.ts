@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { CommandError, exitCodes } from "../exit-codes.ts";
 import type { File } from "./files.ts";
 
-/** New contents by their path in the folder. Null deletes a file. */
+/** New contents by their path in the folder, in the order in which they are written. Null deletes a file. */
 export type Changes = Readonly<Record<string, File | null>>;
 
 /** A redo log: once it exists, its changes count as made. deploy.sh has them finished before it reads. */
@@ -18,11 +18,7 @@ const pendingName = ".pending";
  * @throws CommandError if they are recorded but not finished; any other error means that nothing has changed
  */
 export function commitChanges(dir: string, changes: Changes): void {
-  // An older deploy.sh does not know the log, so it is replaced before any other file.
-  const ordered = Object.entries(changes).sort(
-    ([a], [b]) => Number(b === "deploy.sh") - Number(a === "deploy.sh"),
-  );
-  replaceFile(join(dir, pendingName), { text: JSON.stringify(ordered), mode: 0o600 });
+  replaceFile(join(dir, pendingName), { text: JSON.stringify(Object.entries(changes)), mode: 0o600 });
   finishChanges(dir);
 }
 

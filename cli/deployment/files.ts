@@ -2,9 +2,11 @@
  * The contents of a cluster's folder. The module does no file I/O.
  * @module
  */
+
 import { isIPv6 } from "node:net";
 import { join } from "node:path";
 import { addressText, type ClusterChoices } from "#node/config";
+import { historyText } from "../args/times.ts";
 import { createAuthority, issueCertificate, type KeyedCertificate } from "./certificates.ts";
 import { type Host, nodeIdsOf } from "./hosts.ts";
 import { maxPendingMebibytes, type NatsUser, natsConfiguration, newSecret } from "./nats-config.ts";
@@ -123,7 +125,7 @@ export async function newClusterFiles(
       partition,
       shards,
       ...(hosts.length < replicatedHostsMin ? { replicas: 1 } : {}),
-      ...(historyMs === undefined ? {} : { history: historyMs === 0 ? "off" : durationText(historyMs) }),
+      ...(historyMs === undefined ? {} : { history: historyText(historyMs) }),
       ...(isClosed ? { start_closed: true } : {}),
       data: "/var/lib/kvorum",
       token_file: installedTokenFile,
@@ -149,14 +151,6 @@ export async function newClusterFiles(
     "deploy.sh": script(deployScript),
     ...Object.fromEntries(hostFiles.map(([path, file]) => [`hosts/${path}`, file])),
   };
-}
-
-/** Uses the largest unit that loses nothing. */
-function durationText(ms: number): string {
-  const [unit, size] = Object.entries({ h: 3_600_000, m: 60_000, s: 1_000 }).find(
-    ([, each]) => ms % each === 0,
-  ) ?? ["ms", 1];
-  return `${ms / size}${unit}`;
 }
 
 export function httpUrlOf(host: string): string {

@@ -139,7 +139,8 @@ export function readAuthority(dir: string, keyName: string): KeyedCertificate {
 
 /**
  * Replaces the scripts that differ from this build's, because a script fits only the build that has written
- * it. Each stays as NAME.old, in case the operator has edited it.
+ * it. Each stays as NAME.old, in case the operator has edited it. These files must come first in a change,
+ * because an older deploy.sh does not know the log of an interrupted one.
  */
 export function scriptUpdates(dir: string): { readonly files: Files; readonly note: string } {
   const files: Record<string, File> = {};

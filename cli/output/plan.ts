@@ -28,7 +28,7 @@ export function planText(plan: ApiType<"Plan">, isOffered: boolean): string {
   );
   if (steps.length > 0) {
     if (splits.length > 0) lines.push("then ");
-    const bytes = steps.reduce((sum, step) => sum + Number(step.bytes), 0);
+    const bytes = steps.reduce((sum, step) => sum + step.bytes, 0);
     const eta = durationText(plan.eta_ms) + assumptionText(plan);
     lines.push(
       `${steps.length} ${steps.length === 1 ? "step" : "steps"}, ${bytesText(bytes)}, about ${eta}\n`,
@@ -41,11 +41,9 @@ export function planText(plan: ApiType<"Plan">, isOffered: boolean): string {
     lines.push(`no data for ${nodes.join(", ")}: ${show(reason)}\n`);
   if (hasWork) lines.push(imbalanceText(plan));
   lines.push(loadText(plan));
-  if (hasWork && typeof plan.reason === "string" && plan.reason !== "") {
-    lines.push(`${plan.reason}\n`);
-  }
+  if (hasWork && plan.reason !== "") lines.push(`${plan.reason}\n`);
   lines.push(warningsText(plan));
-  if (isOffered && hasWork && typeof plan.plan === "string") {
+  if (isOffered && hasWork) {
     lines.push(`nothing was changed; to apply this plan, repeat the command with --plan ${plan.plan}\n`);
   }
   return lines.join("");
@@ -79,8 +77,8 @@ function emptyPlanText(reason: string, blocked: boolean): string {
   return blocked || reason.startsWith("nothing to do") ? reason : `nothing to do: ${reason}`;
 }
 
-function percent(share: unknown): string {
-  return typeof share === "number" ? `${(share * 100).toFixed(1)} %` : show(share);
+function percent(share: number): string {
+  return `${(share * 100).toFixed(1)} %`;
 }
 
 /** `1 h 20 m`, `40 s`, `0.5 s` */

@@ -23,7 +23,7 @@ export async function follow(context: Context, id: string, done: string): Promis
   const display = progressDisplay(io);
   let failures = 0;
   for (;;) {
-    const found = await poll(context, id);
+    const found = await orOutage(openAdmin(context).getOperation(id));
     if (found instanceof CommandError) {
       failures += 1;
       if (failures > failuresMax) throw found;
@@ -40,9 +40,10 @@ export async function follow(context: Context, id: string, done: string): Promis
   }
 }
 
-async function poll(context: Context, id: string): Promise<ApiType<"Operation"> | CommandError> {
+/** Turns the error of an unavailable cluster into a value, so that a poll can wait out an election. */
+export async function orOutage<T>(request: Promise<T>): Promise<T | CommandError> {
   try {
-    return await openAdmin(context).getOperation(id);
+    return await request;
   } catch (error) {
     if (error instanceof CommandError && error.exitCode === exitCodes.unavailable) return error;
     throw error;
@@ -82,7 +83,7 @@ export function progressDisplay(io: Io): ProgressDisplay {
 }
 
 function progressOf(operation: ApiType<"Operation">): Progress {
-  const share = Number(operation.progress);
+  const share = operation.progress;
   const stage = JSON.stringify([operation.steps_done, operation.blocked_by, Math.floor(share * 10)]);
   return { share, text: statusText(operation), stage };
 }
@@ -125,11 +126,9 @@ function lines(io: Io): ProgressDisplay {
 function statusText(operation: ApiType<"Operation">): string {
   const { progress, steps_done: steps, steps_total: total, eta_ms: eta, blocked_by: blocked } = operation;
   return [
-    ...(typeof progress === "number" ? [`${Math.floor(progress * 100)} %`] : []),
-    ...(typeof steps === "number" ? [`${steps}/${total} ${total === 1 ? "step" : "steps"}`] : []),
-    ...(typeof eta === "number" && eta > 0
-      ? [`about ${durationText(eta)} left${assumptionText(operation)}`]
-      : []),
+    `${Math.floor(progress * 100)} %`,
+    `${steps}/${total} ${total === 1 ? "step" : "steps"}`,
+    ...(eta > 0 ? [`about ${durationText(eta)} left${assumptionText(operation)}`] : []),
     ...(typeof blocked === "string" ? [waitingText(blocked)] : []),
   ].join(", ");
 }

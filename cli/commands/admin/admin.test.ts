@@ -43,7 +43,7 @@ describe("actions become requests", () => {
     { argv: "nodes drain n1", want: { method: "POST", url: "/v1/admin/nodes/n1/drain" } },
     {
       argv: "nodes drain n1 --for 30m",
-      want: { method: "POST", url: "/v1/admin/nodes/n1/drain", body: { for: "1800s" } },
+      want: { method: "POST", url: "/v1/admin/nodes/n1/drain", body: { for: "30m" } },
     },
     {
       argv: "nodes drain n1 --plan p1",

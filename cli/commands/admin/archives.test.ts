@@ -23,7 +23,8 @@ afterEach(() => fixture.close());
 
 /** Each GET takes the next list, and the last one repeats. */
 function respondWith(...lists: (readonly object[])[]): void {
-  fixture.respond = ({ method }) => {
+  fixture.respond = ({ method, url }) => {
+    if (/nodes|keyspaces/.test(url)) return { body: '{"items":[]}' };
     const items = method === "GET" && lists.length > 1 ? lists.shift() : lists[0];
     return { body: JSON.stringify({ ...healthyCluster, items, archives: items, cursor: null }) };
   };

@@ -1,10 +1,8 @@
 import type { ApiType } from "#proto";
 import { openApi } from "../../api/api.ts";
 import { pagesOf, printList } from "../../api/documents.ts";
-import { serverTimeMicros } from "../../api/server-time.ts";
+import { periodOf } from "../../api/keys.ts";
 import { json } from "../../args/flags.ts";
-import { UsageError } from "../../args/setting.ts";
-import { formatTime, timeResolver } from "../../args/times.ts";
 import type { Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 import type { Column } from "../../output/table.ts";
@@ -32,11 +30,7 @@ const columns: readonly Column<AuditRecord>[] = [
 export const audit: Run = async (context) => {
   const { values, io } = context;
   const api = openApi(context);
-  const timeOf = timeResolver(values, () => serverTimeMicros(api));
-  const since = await timeOf(flags.since);
-  const until = await timeOf(flags.until);
-  if (since !== undefined && until !== undefined && until < since)
-    throw new UsageError(`audit: --until (${formatTime(until)}) is before --since (${formatTime(since)})`);
+  const { since, until } = await periodOf(context, api, "audit");
   const isComplete = since !== undefined || values.get(json, false);
   const limit = values.get(flags.limit, isComplete ? Number.POSITIVE_INFINITY : flags.auditRecordsShown);
   const query = {

@@ -5,7 +5,7 @@ import { wait } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { compactionText } from "../../output/disk.ts";
-import { failuresMax, progressDisplay } from "../../output/progress.ts";
+import { failuresMax, orOutage, progressDisplay } from "../../output/progress.ts";
 import { bytesText, show } from "../../output/table.ts";
 
 /**
@@ -32,8 +32,8 @@ export const compact: Run = async (context) => {
 /** Checks all names before any node starts. Without names, nodes that are down are skipped. */
 async function chooseNodes(context: Context): Promise<readonly string[]> {
   const nodes = await openAdmin(context).listNodes();
-  const down = nodes.filter(({ liveness }) => liveness === "down").map(({ name }) => String(name));
-  const names = nodes.map(({ name }) => String(name));
+  const down = nodes.filter(({ liveness }) => liveness === "down").map(({ name }) => name);
+  const names = nodes.map(({ name }) => name);
   for (const name of context.args) {
     if (!names.includes(name)) throw new CommandError(exitCodes.failed, `node ${name} not found`);
     if (down.includes(name)) throw new CommandError(exitCodes.failed, `${name} is down`);
@@ -54,7 +54,7 @@ async function follow(
   const report = (compaction: ApiType<"Compaction">): void => {
     const text = `${name}: ${compactionText(compaction)}`;
     display.show({
-      share: Number(compaction.done_bytes) / (Number(compaction.total_bytes) || 1),
+      share: compaction.done_bytes / (compaction.total_bytes || 1),
       text,
       stage: text,
     });
@@ -62,9 +62,12 @@ async function follow(
   try {
     if (started.state === "running") report(started);
     for (let failures = 0; failures <= failuresMax; await context.io.sleep(display.intervalMs)) {
-      const node = await poll(context, name);
-      failures = node?.disk == null ? failures + 1 : 0;
-      if (node?.disk == null) continue;
+      const node = await orOutage(openAdmin(context).getNode(name));
+      if (node instanceof CommandError || node.disk == null) {
+        failures += 1;
+        continue;
+      }
+      failures = 0;
       const { compaction } = node;
       if (compaction == null)
         throw failure("the node restarted before it finished; run kvorum compact again");
@@ -75,15 +78,5 @@ async function follow(
     throw new CommandError(exitCodes.unavailable, `${name} does not respond; it may still be compacting`);
   } finally {
     display.end();
-  }
-}
-
-/** Returns undefined while the cluster is unavailable, for example during an election. */
-async function poll(context: Context, name: string): Promise<ApiType<"Node"> | undefined> {
-  try {
-    return await openAdmin(context).getNode(name);
-  } catch (error) {
-    if (error instanceof CommandError && error.exitCode === exitCodes.unavailable) return undefined;
-    throw error;
   }
 }

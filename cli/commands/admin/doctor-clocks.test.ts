@@ -20,10 +20,10 @@ it.each([
   const body = JSON.stringify({
     ...healthyCluster,
     shard_clocks: clocks,
-    items: [{ name: "n2", clock_off: true }],
+    items: [{ name: "n2", liveness: "up", heartbeat_age_ms: 0, clock_off: true, labels: {} }],
   });
   fixture.respond = () => ({ body });
   const { out } = await fixture.kvorum(["doctor"]);
   expect(out).toMatch(line);
-  expect(out).toMatch(/^warning +clocks: the system clock of n2 disagrees/m);
+  expect(out).toMatch(/^warning +clocks: n2: a node whose system clock disagrees/m);
 });

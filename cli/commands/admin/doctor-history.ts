@@ -1,11 +1,12 @@
 /** The checks of `kvorum doctor` that concern key history. @module */
+
 import { type ApiType, advisedHistoryDiskPercent } from "#proto";
 import { plural } from "#runtime";
 import type { Admin } from "../../api/admin.ts";
+import { historyText } from "../../args/times.ts";
 import { durationText } from "../../output/plan.ts";
 import { bytesText, show } from "../../output/table.ts";
 import type { Finding } from "./doctor-placement.ts";
-import { historyText } from "./keyspaces.ts";
 
 export async function historyFindings(admin: Admin, cluster: ApiType<"Cluster">): Promise<Finding[]> {
   const kept = (await admin.listKeyspaces()).filter(({ history_ms: keepMs = 0 }) => keepMs > 0);

@@ -18,11 +18,11 @@ const hostsMin = 3;
 
 export function placementFindings(cluster: ApiType<"Cluster">): Finding[] {
   const findings: Finding[] = [];
-  for (const [kind, { survives, reason } = {}] of Object.entries(cluster.survival ?? {})) {
+  for (const [kind, { survives, reason }] of Object.entries(cluster.survival ?? {})) {
     if (typeof survives === "boolean")
       findings.push({ check: `${kind}s`, verdict: survives ? "ok" : "warning", detail: show(reason) });
   }
-  const warning = cluster.placement?.warning;
+  const warning = cluster.placement.warning;
   if (warning !== undefined) findings.push({ check: "placement", verdict: "warning", detail: warning });
   return findings;
 }
@@ -36,8 +36,8 @@ export function emptyNodeFindings(
   isDevelopment: boolean,
 ): Finding[] {
   const absent = new Set(unreachable.map(({ name }) => name));
-  const cores = new Set(nodes.filter(({ labels = {} }) => coreLabel in labels).map(({ name }) => name));
-  return (cluster.empty_nodes ?? []).flatMap(({ nodes: empty = [], cause, reason }): Finding[] => {
+  const cores = new Set(nodes.filter(({ labels }) => coreLabel in labels).map(({ name }) => name));
+  return (cluster.empty_nodes ?? []).flatMap(({ nodes: empty, cause, reason }): Finding[] => {
     const names = empty.filter((name) => !absent.has(name));
     if (names.length === 0) return [];
     const isSpare = cause === "too_few_shards" && (isDevelopment || names.every((name) => cores.has(name)));
@@ -48,8 +48,7 @@ export function emptyNodeFindings(
 
 /** Warns of data that has a single replica, and of a new cluster that waits for more hosts. */
 export async function replicaFindings(admin: Admin, { cluster, nodes }: Survey): Promise<Finding[]> {
-  const setting = cluster.config?.["replicas"];
-  if (setting === undefined) return [];
+  const setting = cluster.config["replicas"];
   const warning = (what: string, remedy: string): Finding[] => [
     {
       check: "replicas",
@@ -58,7 +57,7 @@ export async function replicaFindings(admin: Admin, { cluster, nodes }: Survey):
     },
   ];
   const hosts = new Set(nodes.map((node) => hostOf(node) ?? node.id)).size;
-  if (cluster.shards?.total === 0 && hosts > 0 && hosts < Number(setting)) {
+  if (cluster.shards.total === 0 && hosts > 0 && hosts < Number(setting)) {
     const detail = `no shard exists yet: ${setting} replicas need ${setting} hosts, and the cluster has ${hosts}`;
     return [{ check: "replicas", verdict: "warning", detail }];
   }
@@ -71,9 +70,9 @@ export async function replicaFindings(admin: Admin, { cluster, nodes }: Survey):
       setting === 1 ? "run kvorum config set replicas=3" : "copy the keys to a keyspace with more replicas";
     return warning(what, hosts < hostsMin ? `have nodes on ${hostsMin} hosts, and ${remedy}` : remedy);
   }
-  if (hosts >= hostsMin || cluster.shards?.under_replicated === 0) return [];
+  if (hosts >= hostsMin || cluster.shards.under_replicated === 0) return [];
   const shards = await admin.listShards({ state: "under_replicated" });
-  const count = shards.filter(({ replicas }) => replicas?.length === 1).length;
+  const count = shards.filter(({ replicas }) => replicas.length === 1).length;
   return count === 0
     ? []
     : warning(plural(count, "shard has", "shards have"), `have nodes on ${hostsMin} hosts`);
@@ -84,10 +83,10 @@ export async function emptyShardFindings(
   admin: Admin,
   { config, nodes }: ApiType<"Cluster">,
 ): Promise<Finding[]> {
-  if (config?.["merge_empty"] !== false || config["merge_enabled"] === true) return [];
-  const countMin = (nodes?.up ?? 0) + surplusShardsMin;
+  if (config["merge_empty"] !== false || config["merge_enabled"] === true) return [];
+  const countMin = nodes.up + surplusShardsMin;
   const findings: Finding[] = [];
-  for (const { name, partition, shards = 0 } of await admin.listKeyspaces()) {
+  for (const { name, partition, shards } of await admin.listKeyspaces()) {
     if (partition !== "range" || shards < countMin) continue;
     const empty = (await admin.listShards({ keyspace: name })).filter(({ keys }) => keys === 0).length;
     const detail = `keyspace ${name} has ${empty} empty shards, which slow down scans: run kvorum config set merge_empty=true`;

@@ -1,9 +1,11 @@
 // @module-tag slow
+
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { coreLabel } from "#proto";
+import { healthyCluster, healthyConditions } from "../../testing/documents.ts";
 import { CliFixture } from "../../testing/fixture.ts";
 
 let fixture: CliFixture;
@@ -34,8 +36,8 @@ async function warningsOf(
 ): Promise<string[]> {
   const { cluster, nodes = nodesOn("a", "b", "c"), keyspaces = [], shards = [], metrics = "" } = site;
   const documents: Record<string, object> = {
-    cluster: { cluster: "prod", config: { replicas: 3 }, ...cluster },
-    nodes: { items: nodes },
+    cluster: { ...healthyCluster, cluster: "prod", config: { replicas: 3 }, ...cluster },
+    nodes: { items: nodes.map((node) => ({ labels: {}, ...node })) },
     keyspaces: { items: keyspaces },
     "shards?state=under_replicated": { items: shards },
   };
@@ -78,7 +80,8 @@ it.each([
 
 it("warns of shards that have one replica for lack of hosts", async () => {
   const shards = [{ replicas: [{}] }, { replicas: [{}, {}] }];
-  expect(await warningsOf({ nodes: nodesOn("a", "a", "a"), shards })).toEqual([
+  const cluster = { shards: { total: 2, under_replicated: 2 }, shard_conditions: healthyConditions };
+  expect(await warningsOf({ cluster, nodes: nodesOn("a", "a", "a"), shards })).toEqual([
     expect.stringMatching(/^replicas: 1 shard has a single replica, .*: have nodes on 3 hosts$/),
   ]);
 });

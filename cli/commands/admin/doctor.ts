@@ -102,7 +102,7 @@ async function cluster(context: Context): Promise<ClusterFindings> {
       ...closure(found),
       ...(found.standby === true ? [await standbyHealth(context)] : []),
       ...(isDevelopment ? [] : missingArchive(found)),
-      ...((found.archives ?? []) as readonly Archive[]).map(archiveHealth),
+      ...(found.archives ?? []).map(archiveHealth),
     ];
     const nodes = troubles.map(({ kind, detail }) => ({ ...nodeChecks[kind], detail }));
     return { nodes, others, isDevelopment };
@@ -122,10 +122,10 @@ async function withoutPlacement(context: Context, reason: string): Promise<Clust
   };
 }
 
-/** Recognises the cluster of `kvorum dev` in any release. A deployment may have the same name. */
+/** Recognises the cluster of `kvorum dev`. A deployment may have the same name. */
 function isDevelopmentCluster({ cluster, nodes }: Survey): boolean {
-  const isLocal = nodes.every((node) => node.http?.startsWith("127.0.0.1:") && hostOf(node) === undefined);
-  return cluster.cluster === devClusterName && isLocal;
+  if (cluster.cluster !== devClusterName) return false;
+  return nodes.every((node) => node.http.startsWith("127.0.0.1:") && hostOf(node) === undefined);
 }
 
 /** A closed cluster is ready, so that a rebuild can reach it, but it serves no client. */
@@ -168,7 +168,7 @@ function archiveHealth(archive: Archive): Finding {
 }
 
 function shardHealth({ shards, shard_conditions: conditions }: ApiType<"Cluster">): Finding {
-  const { total, leaderless, under_replicated: underReplicated } = { ...shards };
+  const { total, leaderless, under_replicated: underReplicated } = shards;
   const detail = `${total} total, ${leaderless} leaderless, ${underReplicated} under-replicated`;
   // A node of 0.10.0 reports no conditions, and so does not tell an outage from a routine change.
   const groups = conditions

@@ -4,6 +4,7 @@ import { printList } from "../../api/documents.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
+import { historyText } from "../../args/times.ts";
 import type { Context, Run } from "../../command.ts";
 import { durationText } from "../../output/plan.ts";
 import { bytesText, type Column } from "../../output/table.ts";
@@ -35,16 +36,6 @@ function readableText(keyspace: ApiType<"Keyspace">): string | undefined {
 
 function limitText({ max_bytes: maxBytes, full }: ApiType<"Keyspace">): string {
   return maxBytes === undefined ? "none" : `${bytesText(maxBytes)}${full === true ? " (full)" : ""}`;
-}
-
-const unitsMs = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000 } as const;
-
-/** Spells a duration as `--history` takes it. */
-export function historyText(ms: number): string {
-  if (ms === 0) return "off";
-  if (ms === unitsMs.d) return "24h";
-  const [unit, unitMs] = Object.entries(unitsMs).find(([, each]) => ms % each === 0) ?? ["ms", 1];
-  return `${ms / unitMs}${unit}`;
 }
 
 const list: Action = {

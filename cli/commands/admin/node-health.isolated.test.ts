@@ -1,5 +1,7 @@
 // @module-tag slow
+
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { healthyCluster } from "../../testing/documents.ts";
 import { CliFixture, problem } from "../../testing/fixture.ts";
 
 let fixture: CliFixture;
@@ -29,7 +31,7 @@ const linesOf = async (command: string): Promise<string[]> =>
 function respondWith(cluster: object, ...lists: (readonly object[])[]): void {
   fixture.respond = ({ url }) => {
     if (url === "/v1/admin/keyspaces") return { body: '{"items":[]}' };
-    if (url !== "/v1/admin/nodes") return { body: JSON.stringify(cluster) };
+    if (url !== "/v1/admin/nodes") return { body: JSON.stringify({ ...healthyCluster, ...cluster }) };
     return { body: JSON.stringify({ items: lists.length > 1 ? lists.shift() : lists[0] }) };
   };
 }
@@ -109,13 +111,16 @@ it("a slow node and saturated nodes are named with their cause and remedy (R39, 
 
 it("both say so if the nodes cannot be listed", async () => {
   fixture.respond = ({ url }) =>
-    url.includes("nodes") ? problem(403, "forbidden") : { body: '{"items":[]}' };
+    url.includes("nodes")
+      ? problem(403, "forbidden")
+      : { body: JSON.stringify({ ...healthyCluster, items: [] }) };
   expect((await linesOf("status"))[0]).toMatch(/^not checked the state of each node is unknown: forbidden/);
   expect((await linesOf("doctor"))[0]).toMatch(/^warning nodes: the state of each node is unknown/);
 });
 
 it("status --json prints the server's document, and lists no nodes", async () => {
   respondWith({ nodes: { suspect: 1 } }, [node("b-1", suspect)]);
-  expect((await fixture.kvorum(["status", "--json"])).out).toBe('{"nodes":{"suspect":1}}\n');
+  const document = { ...healthyCluster, nodes: { suspect: 1 } };
+  expect((await fixture.kvorum(["status", "--json"])).out).toBe(`${JSON.stringify(document)}\n`);
   expect(listings()).toBe(0);
 });

@@ -1,16 +1,15 @@
 /**
- * The nodes in trouble, which `kvorum status` and `kvorum doctor` name first. An earlier release may lack
- * the field of a trouble, and then reports none.
+ * The nodes in trouble, which `kvorum status` and `kvorum doctor` name first.
  * @module
  */
+import type { ApiType } from "#proto";
 import { type NodeFinding, nodeFindings } from "#proto/findings";
 import { openAdmin } from "../../api/admin.ts";
-import type { Received } from "../../api/response-types.ts";
 import type { Context } from "../../command.ts";
 import { CommandError } from "../../exit-codes.ts";
 import { ageText } from "./archives.ts";
 
-type Node = Received<"Node">;
+type Node = ApiType<"Node">;
 
 /** A node reports to placement every 500 ms, so an older report is late. */
 const reportAgeMsMax = 750;
@@ -24,7 +23,7 @@ export interface NodeTrouble {
 }
 
 export interface Survey {
-  readonly cluster: Received<"Cluster">;
+  readonly cluster: ApiType<"Cluster">;
   /** Without the decommissioned nodes, which hold nothing and may be stopped. */
   readonly nodes: readonly Node[];
   readonly unreachable: readonly Node[];
@@ -83,7 +82,7 @@ function troublesOf(nodes: readonly Node[], unreachable: readonly Node[]): NodeT
   });
   // A node whose report is late may still count as up.
   const judged = nodes.filter((node) => !unreachable.includes(node) || node.damage !== undefined);
-  return [...troubles, ...nodeFindings(judged as Parameters<typeof nodeFindings>[0]).map(troubleOf)];
+  return [...troubles, ...nodeFindings(judged).map(troubleOf)];
 }
 
 function troubleOf({ kind, nodes, advice }: NodeFinding): NodeTrouble {
@@ -93,7 +92,7 @@ function troubleOf({ kind, nodes, advice }: NodeFinding): NodeTrouble {
 
 /** The node's label `host`, if it has one. */
 export function hostOf({ labels }: Node): string | undefined {
-  return labels?.["host"];
+  return labels["host"];
 }
 
 function unreachableText(nodes: readonly Node[], host: string | undefined): string {

@@ -4,6 +4,7 @@ import { print, printList } from "../../api/documents.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
+import { exactDuration } from "../../args/times.ts";
 import type { Run } from "../../command.ts";
 import { dataFacts, diskFacts } from "../../output/disk.ts";
 import { bytesText, type Column, coresText, facts } from "../../output/table.ts";
@@ -61,7 +62,7 @@ const drain: Action = {
   run: async (context, name) => {
     const forMs = context.values.get(set.drainFor);
     const started = await openAdmin(context).drainNode(name, {
-      for: forMs === undefined ? undefined : durationParameter(forMs),
+      for: forMs === undefined ? undefined : exactDuration(forMs),
       ...planFields(context),
     });
     const done = `drained ${name}: it leads no shard and keeps its replicas`;
@@ -70,11 +71,6 @@ const drain: Action = {
     return followPlan(context, started as ApiType<"Plan">, done);
   },
 };
-
-/** Uses seconds where possible, because the server limits the number of digits. */
-function durationParameter(ms: number): string {
-  return ms % 1_000 === 0 ? `${ms / 1_000}s` : `${ms}ms`;
-}
 
 const undrain: Action = {
   names: "node",

@@ -14,15 +14,11 @@ const columns: readonly Column<ApiType<"Operation">>[] = [
   { title: "ID", cell: (operation) => operation.id, right: true },
   { title: "KIND", cell: (operation) => operation.kind },
   { title: "STATE", cell: (operation) => operation.state },
-  { title: "DONE", cell: doneText, right: true },
+  { title: "DONE", cell: ({ progress }) => `${Math.floor(progress * 100)} %`, right: true },
   { title: "LEFT", cell: leftText, right: true },
   { title: "STARTED", cell: (operation) => operation.started_at },
   { title: "REASON", cell: reasonText },
 ];
-
-function doneText({ progress }: ApiType<"Operation">): string {
-  return typeof progress === "number" ? `${Math.floor(progress * 100)} %` : "-";
-}
 
 function leftText(operation: ApiType<"Operation">): string {
   return operation.state === "running" ? durationText(operation.eta_ms) + assumptionText(operation) : "-";

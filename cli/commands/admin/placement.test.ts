@@ -17,7 +17,7 @@ it("status and doctor show what the cluster survives, and why nodes are empty", 
     ok({
       ...healthyCluster,
       items: [],
-      placement: { warning: "too few voters" },
+      placement: { members: [], warning: "too few voters" },
       survival: { host: { survives: null, reason: "no labels" }, zone: { survives: false, reason: "a" } },
       empty_nodes: [{ nodes: ["n4", "n5"], cause: "too_few_shards", reason: "one shard" }],
     });
@@ -37,6 +37,11 @@ it.each([false, true])("doctor advises merges of empty shards unless merge_empty
     return ok({ ...healthyCluster, nodes: { up: 3 }, config: { merge_empty: isOn } });
   };
   expect((await kvorum("doctor")).out.includes("keyspace log has 20 empty shards")).toBe(!isOn);
+});
+
+it("doctor fails without a crash at a server that is no node", async () => {
+  fixture.respond = () => ok({ status: "ok" });
+  expect(await kvorum("doctor")).toMatchObject({ code: 1, out: expect.stringMatching(/^failed +cluster/m) });
 });
 
 it("a change of the replica count warns first, and is not made if its dry run is rejected", async () => {

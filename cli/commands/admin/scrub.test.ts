@@ -18,7 +18,7 @@ it("R106: status and doctor show a mismatch, and status a damaged node", async (
     ...healthyCluster,
     scrub: { mismatch: 1 },
     nodes: { damaged: 1 },
-    items: [{ name: "n2", damage: "bad block" }],
+    items: [{ name: "n2", damage: "bad block", labels: {} }],
   });
   expect((await fixture.kvorum(["status"])).out).toMatch(/damaged +n2: bad block.*scrub +1 MISMATCHED/s);
   expect((await fixture.kvorum(["doctor"])).out).toMatch(/^failed +scrub: 1 MISMATCHED/m);

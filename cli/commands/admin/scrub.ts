@@ -8,7 +8,7 @@ import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { durationText } from "../../output/plan.ts";
-import { failuresMax, progressDisplay } from "../../output/progress.ts";
+import { failuresMax, orOutage, progressDisplay } from "../../output/progress.ts";
 import { bytesText, type Column, table } from "../../output/table.ts";
 
 type Scrub = ApiType<"Scrub">;
@@ -58,10 +58,6 @@ function mismatchText(mismatch: ApiType<"Mismatch">): string {
   return `\n${nameOf(shard)}: the replicas differed at ${position}, at ${at}; ${outcome}\n${table(digestColumns, digests)}`;
 }
 
-async function fetchScrub(context: Context): Promise<Scrub> {
-  return (await openAdmin(context).getScrub()) as Scrub;
-}
-
 async function start(context: Context, given: string): Promise<number> {
   if (!/^\d{0,15}$/.test(given)) throw new UsageError(`shard: expected an id, not ${JSON.stringify(given)}`);
   const receipt = await openAdmin(context).startScrub(given === "" ? {} : { shard: Number(given) });
@@ -86,12 +82,13 @@ async function follow(context: Context, id: number | undefined): Promise<{ resul
   const display = progressDisplay(context.io);
   try {
     for (let failures = 0; ; await context.io.sleep(display.intervalMs)) {
-      const result = await fetchScrub(context).catch((error: unknown) => {
-        const isOutage = error instanceof CommandError && error.exitCode === exitCodes.unavailable;
-        if (!isOutage || failures >= failuresMax) throw error;
-      });
-      failures = result === undefined ? failures + 1 : 0;
-      if (result === undefined) continue;
+      const result = await orOutage(openAdmin(context).getScrub());
+      if (result instanceof CommandError) {
+        failures += 1;
+        if (failures > failuresMax) throw result;
+        continue;
+      }
+      failures = 0;
       const { run, reading } = result;
       if (run === undefined || run.id !== id)
         throw new CommandError(
@@ -112,7 +109,7 @@ async function follow(context: Context, id: number | undefined): Promise<{ resul
 const show: Action = {
   flags: [],
   async run(context) {
-    const result = await fetchScrub(context);
+    const result = await openAdmin(context).getScrub();
     const { shards, run, mismatches } = result;
     const last = run
       ? `requested at ${run.started_at}: ${run.state}, ${countText(run)}\n${skipsText(run)}`

@@ -12,7 +12,7 @@ const shards = [
   { id: 3, keyspace: "default", start: "61ff", end: "" },
   { id: 4, keyspace: "sessions", start: "0010", end: "0141" },
   { id: 5, keyspace: "_system", start: "0080", end: "" },
-];
+].map((shard) => ({ ...shard, replicas: [] }));
 let fixture: CliFixture;
 
 beforeEach(async () => {

@@ -24,7 +24,7 @@ const columns: readonly Column<ApiType<"Shard">>[] = [
 ];
 
 /** Names of the nodes that hold a replica; a learner is marked, as it does not count towards a quorum. */
-function replicaText(replicas: ApiType<"Shard">["replicas"] = []): string {
+function replicaText(replicas: ApiType<"Shard">["replicas"]): string {
   return replicas.map(({ node, role }) => (role === "learner" ? `${node}(${role})` : node)).join(",");
 }
 

@@ -24,6 +24,7 @@ export const status: Run = orWithoutQuorum(async (context) => {
       ? [["standby", await (await import("../standby/state.ts")).statusText(context)] as [string, unknown]]
       : [];
   const closure = describeClosure(cluster);
+  const members = show(placement.members.join(", "));
   return print(context, cluster, () =>
     facts([
       ...troubles.map(({ kind, detail }): [string, unknown] => [kind, detail]),
@@ -31,20 +32,14 @@ export const status: Run = orWithoutQuorum(async (context) => {
       ["version", cluster.version],
       ...standby,
       ...(closure === undefined ? [] : [["closed", closure] as [string, unknown]]),
-      [
-        "placement",
-        `leader ${placement?.leader ?? "none"}, term ${placement?.term}, on ${listText(placement?.members)}`,
-      ],
-      ["nodes", counts({ ...nodes })],
-      ["shards", counts({ ...shards })],
+      ["placement", `leader ${placement.leader ?? "none"}, term ${placement.term}, on ${members}`],
+      ["nodes", counts(nodes)],
+      ["shards", counts(shards)],
       ...conditionFacts(cluster.shard_conditions),
-      [
-        "can lose",
-        `${canLose?.nodes ?? "-"} ${canLose?.nodes === 1 ? "node" : "nodes"}: ${canLose?.reason ?? "-"}`,
-      ],
+      ["can lose", `${plural(canLose.nodes, "node")}: ${canLose.reason}`],
       ...survivalFacts(cluster),
       ...scrubFacts(cluster),
-      ...archiveFacts(cluster.archives as readonly Archive[] | undefined),
+      ...archiveFacts(cluster.archives),
       ...tierFacts(cluster.tiers),
     ]),
   );
@@ -84,7 +79,7 @@ function survivalFacts({ survival }: ApiType<"Cluster">): [string, unknown][] {
 
 function scrubFacts({ scrub, config }: ApiType<"Cluster">): [string, unknown][] {
   if (scrub === undefined) return [];
-  return [["scrub", scrubText(scrub) + (config?.["scrub_interval_ms"] === 0 ? "; turned off" : "")]];
+  return [["scrub", scrubText(scrub) + (config["scrub_interval_ms"] === 0 ? "; turned off" : "")]];
 }
 
 function archiveFacts(archives: readonly Archive[] | undefined): [string, unknown][] {
@@ -97,7 +92,7 @@ function tierFacts(tiers: ApiType<"Cluster">["tiers"]): [string, unknown][] {
   if (tiers === undefined) return [];
   const lines = (["hot", "warm", "cold"] as const).map((name): [string, unknown] => {
     const { nodes, bytes, read_share: share } = tiers[name];
-    const place = name === "hot" ? "in memory" : `on ${nodes} ${nodes === 1 ? "node" : "nodes"}`;
+    const place = name === "hot" ? "in memory" : `on ${plural(nodes, "node")}`;
     const reads = share == null ? "no reads" : `${(share * 100).toFixed(1)} % of reads`;
     return [name, `${bytesText(bytes)} ${place}, ${reads}`];
   });
@@ -149,8 +144,4 @@ function counts(document: object): string {
   return Object.entries(document)
     .map(([what, count]) => `${count} ${what.replaceAll("_", "-")}`)
     .join(", ");
-}
-
-function listText(names: readonly string[] = []): string {
-  return names.length > 0 ? names.join(", ") : "-";
 }

@@ -1,9 +1,9 @@
+import type { ApiType } from "#proto";
 import { denialAdvice } from "#proto/findings";
 import { plural } from "#runtime";
 import { openApi } from "../../api/api.ts";
 import { defaultUrls } from "../../api/caller.ts";
 import { asDocument } from "../../api/documents.ts";
-import type { Received } from "../../api/response-types.ts";
 import { json, url } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
@@ -15,7 +15,7 @@ import { table } from "../../output/table.ts";
  * @module
  */
 
-type LocalView = Received<"LocalView">;
+type LocalView = ApiType<"LocalView">;
 
 const idsShown = 20;
 
@@ -56,7 +56,7 @@ export async function localViews(context: Context): Promise<readonly LocalView[]
   const givenHosts = new Set(given.map((base) => new URL(base).host));
   const others = first
     .flatMap((view) => view?.nodes ?? [])
-    .flatMap(({ http = "" }) => (http === "" || givenHosts.has(http) ? [] : [`${protocol}//${http}`]))
+    .flatMap(({ http }) => (http === "" || givenHosts.has(http) ? [] : [`${protocol}//${http}`]))
     // A URL cannot name the zone of a link-local IPv6 address.
     .filter((address) => URL.canParse(address));
   const more = await Promise.all([...new Set(others)].map((base) => fetchView(context, base)));
@@ -64,10 +64,11 @@ export async function localViews(context: Context): Promise<readonly LocalView[]
   return views.filter(({ node }, i) => views.findIndex((one) => one.node === node) === i);
 }
 
-/** @returns undefined if the address is unreachable or belongs to a router, which has no local view */
+/** @returns undefined if the address is unreachable, or its server has no local view, like a router */
 async function fetchView(context: Context, base: string): Promise<LocalView | undefined> {
   try {
-    return asDocument(await openApi(context, [base]).json({ method: "GET", path: "/v1/local" })) as LocalView;
+    const view = asDocument(await openApi(context, [base]).json({ method: "GET", path: "/v1/local" }));
+    return Array.isArray(view["groups"]) ? (view as LocalView) : undefined;
   } catch (error) {
     if (error instanceof CommandError) return undefined;
     throw error;
@@ -80,8 +81,8 @@ export function report(views: readonly LocalView[]): readonly string[] {
   const unreachable = unreachableNodes(views);
   const withoutQuorum = groupsWithoutQuorum(views);
   const shards = withoutQuorum.filter((id) => id !== 0);
-  const known = new Set(views.flatMap(({ groups = [] }) => groups.map(({ id }) => id)));
-  const withoutNats = views.filter((view) => view.nats_connected === false).map(({ node }) => node ?? "");
+  const known = new Set(views.flatMap(({ groups }) => groups.map(({ id }) => id)));
+  const withoutNats = views.filter((view) => view.nats_connected === false).map(({ node }) => node);
   const denials = views.flatMap(({ node, nats_denial: denial }) =>
     denial === undefined ? [] : [`${node}: ${denialAdvice(denial)}`],
   );
@@ -139,16 +140,16 @@ function adviceFor(unreachable: readonly string[]): readonly string[] {
 /** Lists the unreachable nodes first. */
 function nodesOf(views: readonly LocalView[]): readonly NodeState[] {
   const seen = new Map<string, NodeState>();
-  for (const { name = "", http, up, heard_at } of views.flatMap(({ nodes = [] }) => nodes)) {
+  for (const { name, http, up, heard_at } of views.flatMap(({ nodes }) => nodes)) {
     const before = seen.get(name);
     const lastSeenAt = [before?.lastSeenAt, heard_at ?? undefined]
       .filter((at) => at !== undefined)
       .sort()
       .at(-1);
-    const isUp = up === true || before?.state === "up";
+    const isUp = up || before?.state === "up";
     seen.set(name, { name, http, state: isUp ? "up" : "unreachable", lastSeenAt });
   }
-  for (const { node: name = "" } of views)
+  for (const { node: name } of views)
     seen.set(name, { name, http: seen.get(name)?.http, state: "responding", lastSeenAt: undefined });
   const rankOf = ({ state }: NodeState): number => (state === "unreachable" ? 0 : 1);
   return [...seen.values()].sort((a, b) => rankOf(a) - rankOf(b) || (a.name < b.name ? -1 : 1));
@@ -156,9 +157,9 @@ function nodesOf(views: readonly LocalView[]): readonly NodeState[] {
 
 /** The groups for which no view reports a quorum. */
 function groupsWithoutQuorum(views: readonly LocalView[]): readonly number[] {
-  const groups = views.flatMap((view) => view.groups ?? []);
-  const served = new Set(groups.filter((group) => group.has_quorum === true).map(({ id }) => id));
-  const ids = new Set(groups.flatMap(({ id }) => (id === undefined || served.has(id) ? [] : [id])));
+  const groups = views.flatMap((view) => view.groups);
+  const served = new Set(groups.filter((group) => group.has_quorum).map(({ id }) => id));
+  const ids = new Set(groups.map(({ id }) => id).filter((id) => !served.has(id)));
   return [...ids].sort((a, b) => a - b);
 }
 

@@ -4,7 +4,7 @@ import { openApi } from "../../api/api.ts";
 import { atOneInstant } from "../../api/instant.ts";
 import { pastMicros } from "../../api/keys.ts";
 import { at, json, timeout } from "../../args/flags.ts";
-import { UsageError } from "../../args/setting.ts";
+import { requireCommandLine } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 import { type KeyProgress, showingProgress } from "../../output/key-progress.ts";
@@ -19,8 +19,7 @@ export const backup: Run = (context) => showingProgress(context, backUp);
 async function backUp(context: Context, progress: KeyProgress): Promise<number> {
   const { args, io, values } = context;
   const [target = ""] = args;
-  if (!["flag", "default"].includes(values.source(at)))
-    throw new UsageError("backup: --at is valid only on the command line");
+  requireCommandLine(values, "backup", [at]);
   const environment = {
     ...environmentOf(context),
     files: realFiles,

@@ -4,6 +4,7 @@ import {
   addressSetting,
   choiceSetting,
   durationSetting,
+  requireCommandLine,
   type Setting,
   switchSetting,
   type TimeArgument,
@@ -25,8 +26,7 @@ export const merge: Setting<boolean> = switchSetting({
 /** @throws UsageError if `--inconsistent` comes from a variable or a file, or contradicts another flag */
 export function isInconsistent(values: Values, command: string): boolean {
   if (!values.get(inconsistent, false)) return false;
-  if (values.source(inconsistent) !== "flag")
-    throw new UsageError(`${command}: --inconsistent is valid only on the command line`);
+  requireCommandLine(values, command, [inconsistent]);
   const other = [consistent, at, snapshot].find((setting) => values.get<unknown>(setting, false) !== false);
   if (other === undefined) return true;
   throw new UsageError(`${command}: --inconsistent excludes --${other.flag}`);

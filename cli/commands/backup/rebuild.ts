@@ -2,8 +2,8 @@ import { neverRestored, openCluster, Rebuild, type Rebuilt, totalOf } from "#bac
 import { plural } from "#runtime";
 import { openAdmin } from "../../api/admin.ts";
 import { print } from "../../api/documents.ts";
-import { type Setting, UsageError } from "../../args/setting.ts";
-import type { Context, Run } from "../../command.ts";
+import { requireCommandLine } from "../../args/setting.ts";
+import type { Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { KeyProgress } from "../../output/key-progress.ts";
 import { environmentOf, withProgress } from "./environment.ts";
@@ -14,7 +14,7 @@ import { sectionsOf } from "./restore.ts";
 export const rebuild: Run = async (context) => {
   const { io, values } = context;
   await io.limitHeapGrowth?.();
-  requireCommandLine(context, "rebuild", [rebuildAt, replaceRebuild]);
+  requireCommandLine(values, "rebuild", [rebuildAt, replaceRebuild]);
   const environment = environmentOf(context);
   const sections = await sectionsOf(context, environment, {}, { command: "rebuild", at: rebuildAt });
   const options = { overwrite: values.get(replaceRebuild, false) };
@@ -30,7 +30,7 @@ export const rebuild: Run = async (context) => {
 
 /** `kvorum open` */
 export const open: Run = async (context) => {
-  requireCommandLine(context, "open", [whileUnfinished]);
+  requireCommandLine(context.values, "open", [whileUnfinished]);
   const force = context.values.get(whileUnfinished, false);
   const { cluster, closed, rebuild_source: source } = await openAdmin(context).getCluster();
   if (closed === true && source !== undefined && !force) {
@@ -41,18 +41,6 @@ export const open: Run = async (context) => {
   const what = closed === true ? "is open to clients" : "was open already";
   return print(context, { closed: false }, () => `cluster ${cluster} ${what}\n`);
 };
-
-/** A variable that is meant for other commands must not choose what this one discards. */
-function requireCommandLine(
-  { values }: Context,
-  command: string,
-  settings: readonly Setting<unknown>[],
-): void {
-  for (const setting of settings) {
-    if (!["flag", "default"].includes(values.source(setting)))
-      throw new UsageError(`${command}: --${setting.flag} is valid only on the command line`);
-  }
-}
 
 function documentOf(result: Rebuilt): object {
   const { state, source } = result;

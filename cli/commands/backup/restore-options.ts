@@ -1,6 +1,6 @@
 import type { RestoreOptions } from "#backup";
 import { at, dryRun, into, keyspace, overwrite, prefix, stream } from "../../args/flags.ts";
-import { type Setting, UsageError } from "../../args/setting.ts";
+import { requireCommandLine, type Setting, UsageError } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
 import { merge } from "./flags.ts";
 
@@ -11,10 +11,7 @@ import { merge } from "./flags.ts";
  */
 export function restoreOptionsOf(context: Context): RestoreOptions {
   const { values } = context;
-  for (const setting of [overwrite, merge, into, at]) {
-    if (!["flag", "default"].includes(values.source(setting)))
-      throw new UsageError(`restore: --${setting.flag} is valid only on the command line`);
-  }
+  requireCommandLine(values, "restore", [overwrite, merge, into, at]);
   if (values.get(overwrite, false) && values.get(merge, false))
     throw new UsageError("restore: --overwrite excludes --merge");
   const options = {

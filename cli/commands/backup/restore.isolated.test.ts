@@ -329,7 +329,7 @@ describe("--overwrite", () => {
     it.each<[string, Given, Partial<Outcome>]>([
       ["--dry-run", {}, { code: 0, out: `${plan}dry run: nothing was changed\n` }],
       ["", {}, { code: 2, err: expect.stringMatching(/delete 1\n.*confirm with --yes/) }],
-      ["", { answer: "n" }, { code: 1, err: `${plan}kvorum: cancelled\n  no key was restored\n` }],
+      ["", { answer: "n" }, { code: 1, err: `${plan}kvorum: nothing was changed\n  no key was restored\n` }],
     ])("shows the counts, and changes nothing without consent: %s %j", async (flag, given, expected) => {
       expect(await restore(input, `--overwrite ${flag}`, given)).toMatchObject(expected);
       expect(writes()).toEqual([]);
@@ -479,7 +479,11 @@ describe("from an archive", () => {
     const { out } = await fromArchive("--keyspace users --prefix u --into copy");
     expect(out).toBe(`restored 1 key, as of ${formatTime(second(30))}\n`);
     expect(writes().map(({ method, url, body }) => [method, url, JSON.parse(body)])).toEqual([
-      ["POST", "/v1/admin/keyspaces", { name: "copy", partition: "hash", slots: 8, shards: 1 }],
+      [
+        "POST",
+        "/v1/admin/keyspaces",
+        { name: "copy", partition: "hash", slots: 8, shards: 1, history_ms: 3_600_000 },
+      ],
       ["POST", "/v1/ks/copy/batch", { ops: [{ put: { key: "u", value: "2", if_revision: 0 } }] }],
     ]);
   });

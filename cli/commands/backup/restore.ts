@@ -20,6 +20,7 @@ import { type Setting, type TimeArgument, UsageError } from "../../args/setting.
 import { timeResolver } from "../../args/times.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { confirm } from "../../output/confirm.ts";
 import { KeyProgress } from "../../output/key-progress.ts";
 import { followArchive, reload, withConfiguration } from "../standby/flags.ts";
 import { environmentOf, withProgress } from "./environment.ts";
@@ -124,11 +125,8 @@ function withoutUnaskedLoss(sections: Sections, command: string): Sections {
   };
 }
 
-async function confirmOverwrite({ io, values }: Context, plan: Restored): Promise<void> {
-  io.err(planText(plan));
-  if (values.get(yes, false)) return;
-  const answer = await io.ask("Overwrite these keys? [y/N] ");
-  if (answer === undefined)
-    throw new UsageError("restore: --overwrite replaces and deletes keys: confirm with --yes");
-  if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError(exitCodes.failed, "cancelled");
+async function confirmOverwrite(context: Context, plan: Restored): Promise<void> {
+  context.io.err(planText(plan));
+  if (context.values.get(yes, false)) return;
+  await confirm(context, "restore", "replaces and deletes keys", "Overwrite these keys?");
 }

@@ -3,6 +3,7 @@ import { clusterSource } from "#backup";
 import { url } from "../../args/flags.ts";
 import { resolve } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
+import { healthyCluster } from "../../testing/documents.ts";
 import { CliFixture } from "../../testing/fixture.ts";
 import { environmentOf } from "./environment.ts";
 
@@ -12,7 +13,7 @@ it("R80: a survey lists the keyspaces again only if one was created since the la
   let [created, listed] = [1, 1];
   fixture.respond = (request) => {
     if (request.url === "/v1/admin/cluster")
-      return { body: JSON.stringify({ cluster_id: "c", version: 6, keyspaces_created: created }) };
+      return { body: JSON.stringify({ ...healthyCluster, keyspaces_created: created }) };
     const items = Array.from({ length: listed }, (_, i) => ({
       name: `k${i}`,
       serial: i + 1,
@@ -40,7 +41,7 @@ it("R95: a survey reads the stored tokens as soon as a token file has given it t
   fixture.respond = ({ url: path }) => {
     if (path === "/v1/admin/hashes" && role === "read")
       return { status: 403, body: JSON.stringify({ code: "forbidden", status: 403 }) };
-    const cluster = { cluster_id: "c", version: 10, keyspaces_created: 0, tokens_version: 1 };
+    const cluster = { ...healthyCluster, keyspaces_created: 0, tokens_version: 1 };
     return { body: JSON.stringify({ ...cluster, items: [], tokens: [], grants: [{ role }] }) };
   };
   const values = resolve([url], { flags: new Map([["url", [fixture.url]]]), environment: {} }, []);

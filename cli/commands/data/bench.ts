@@ -23,10 +23,8 @@ export const bench: Run = async (context) => {
   const admin = openAdmin(context);
   const stopped = new AbortController();
   io.onStop(() => stopped.abort());
-  const created = await admin.createKeyspace({ name: keyspace });
+  await admin.createKeyspace({ name: keyspace, history_ms: 0 });
   try {
-    // The request above names no history, because a cluster from before key history would reject the field.
-    if ((created.history_ms ?? 0) > 0) await admin.changeKeyspace(keyspace, { history_ms: 0 });
     await fill(context, `/v1/ks/${keyspace}`);
     const spec = await specOf(context, keyspace);
     io.err(`running ${plural(spec.connections, "client")} for ${spec.seconds} s, without key history\n`);

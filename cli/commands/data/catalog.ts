@@ -7,7 +7,7 @@ import { lockSettings } from "../lock/flags.ts";
 import { followArchive, reload, withConfiguration } from "../standby/flags.ts";
 
 const range = [set.prefix, set.start, set.end];
-const document = { args: [], passes: false, ...writing([set.file, set.idempotencyId]) };
+const document = { args: [], ...writing([set.file, set.idempotencyId]) };
 
 /** The settings of a command that changes keys. Its own flags and the keyspace decide what it changes. */
 function writing(own: readonly Setting<unknown>[]): Pick<Command, "settings" | "targets"> {
@@ -27,7 +27,6 @@ export const dataCommands: readonly Command[] = [
       "kvorum put lock me --if-absent --ttl 30s --content-type text/plain      # exit code 4 if the key exists",
       "kvorum put --content-type text/plain -- key -value-with-a-dash",
     ],
-    passes: false,
     ...writing([
       set.file,
       set.ttl,
@@ -49,7 +48,6 @@ export const dataCommands: readonly Command[] = [
       "kvorum get greeting --at 10m      # as it was ten minutes ago",
       "kvorum get greeting --json | jq .revision",
     ],
-    passes: false,
     settings: [...set.readSettings, ...set.dataSettings],
     load: async () => (await import("./single-key.ts")).get,
   },
@@ -63,7 +61,6 @@ export const dataCommands: readonly Command[] = [
       "kvorum del --prefix users/ada/ --purge --yes",
       "kvorum del --all --keyspace scratch --yes",
     ],
-    passes: false,
     ...writing([set.prefix, set.all, set.yes, set.purge, set.ifRevision, set.idempotencyId]),
     load: async () => (await import("./del.ts")).del,
   },
@@ -76,7 +73,6 @@ export const dataCommands: readonly Command[] = [
       "kvorum undo --prefix users/ --since 2h --until 1h --by migration",
       "kvorum undo config --since 2026-03-01T12:00:00Z --yes",
     ],
-    passes: false,
     ...writing([
       ...range,
       { ...set.all, help: "select every key of the keyspace; valid only on the command line" },
@@ -99,7 +95,6 @@ export const dataCommands: readonly Command[] = [
       "kvorum incr stock -5",
       "kvorum incr calls/10.0.0.7 --ttl 1m --json      # the TTL starts with the first call",
     ],
-    passes: false,
     ...writing([set.ttl, set.idempotencyId]),
     load: async () => (await import("./single-key.ts")).incr,
   },
@@ -108,7 +103,6 @@ export const dataCommands: readonly Command[] = [
     summary: "Set a new TTL on a key without changing its value",
     args: ["<key>"],
     examples: ["kvorum touch session/7 --ttl 30m"],
-    passes: false,
     ...writing([set.ttl, set.ifRevision, set.idempotencyId]),
     load: async () => (await import("./single-key.ts")).touch,
   },
@@ -122,7 +116,6 @@ export const dataCommands: readonly Command[] = [
       "kvorum scan --start a --end n --keys-only",
       "kvorum scan --prefix log/ --reverse --limit 10 --json",
     ],
-    passes: false,
     settings: [
       ...range,
       set.delimiter,
@@ -139,7 +132,6 @@ export const dataCommands: readonly Command[] = [
     summary: "Print the number of keys in a range",
     args: [],
     examples: ["kvorum count", "kvorum count --prefix users/", "kvorum count --prefix users/ --at 1h --json"],
-    passes: false,
     settings: [...range, ...set.readSettings, ...set.dataSettings],
     load: async () => (await import("./count.ts")).count,
   },
@@ -152,7 +144,6 @@ export const dataCommands: readonly Command[] = [
       "kvorum history --prefix users/ --since 1h --summary      # who changed how much, and how to undo it",
       "kvorum history --prefix users/ --type delete --limit 10 --json",
     ],
-    passes: false,
     settings: [
       set.prefix,
       set.since,
@@ -228,7 +219,6 @@ export const dataCommands: readonly Command[] = [
       "kvorum leases revoke $LEASE      # deletes its keys",
     ],
     actions: ["grant", "show", "renew", "revoke"],
-    passes: false,
     settings: [set.leaseTtl, set.idempotencyId, ...set.clientSettings],
     load: async () => (await import("./leases.ts")).leases,
   },
@@ -240,7 +230,6 @@ export const dataCommands: readonly Command[] = [
       "kvorum export > backup.ndjson",
       "kvorum export --prefix users/ --keyspace app | gzip > users.gz",
     ],
-    passes: false,
     settings: [set.prefix, set.snapshot, set.at, inconsistent, ...set.dataSettings],
     load: async () => (await import("./scan.ts")).exportRows,
   },
@@ -256,7 +245,6 @@ export const dataCommands: readonly Command[] = [
       "kvorum import users.csv --key-column id --prefix users/ --dry-run",
       "kvorum import redis://127.0.0.1:6379 --content-type text/plain",
     ],
-    passes: false,
     ...writing([set.file, set.stream, set.dryRun, ...importSettings]),
     load: async () => (await import("../import/import.ts")).importRows,
   },
@@ -271,7 +259,6 @@ export const dataCommands: readonly Command[] = [
       "kvorum snapshots rm $id",
     ],
     actions: ["create", "renew", "rm"],
-    passes: false,
     settings: [...set.snapshotActionSettings, ...set.dataSettings],
     load: async () => (await import("./snapshots.ts")).snapshots,
   },
@@ -287,7 +274,6 @@ export const dataCommands: readonly Command[] = [
       "kvorum backup s3://backups/prod --follow --encryption-key-file backup.key",
       "kvorum backup verify s3://backups/prod",
     ],
-    passes: false,
     settings: [
       set.consistent,
       inconsistent,
@@ -312,7 +298,6 @@ export const dataCommands: readonly Command[] = [
       "kvorum restore /archive --at 2026-11-21T09:30:00Z --keyspace users --into users-copy",
       "kvorum restore s3://backups/prod --follow      # keep this cluster as a standby",
     ],
-    passes: false,
     ...writing([
       set.at,
       set.prefix,

@@ -5,9 +5,10 @@ import { print } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
 import { RequestError } from "../../api/request.ts";
 import { idempotencyId, ifRevision, json, keyspace, purge, yes } from "../../args/flags.ts";
-import { UsageError } from "../../args/setting.ts";
+import { requireCommandLine, UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
-import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { exitCodes } from "../../exit-codes.ts";
+import { confirm } from "../../output/confirm.ts";
 import { showingProgress } from "../../output/key-progress.ts";
 import { plainText } from "../../output/values.ts";
 import { prefixOf } from "./key-selection.ts";
@@ -28,8 +29,7 @@ export const del: Run = async (context) => {
 function deleteSelected(context: Context): Promise<number> {
   const { values, args } = context;
   const keyPrefix = prefixOf(context, "del");
-  if (purges(context) && values.source(purge) !== "flag")
-    throw new UsageError("del: --purge is valid only on the command line");
+  if (purges(context)) requireCommandLine(values, "del", [purge]);
   if (keyPrefix === undefined) return deleteKey(context, purges(context));
   const selector = keyPrefix === "" ? "--all" : "--prefix";
   if (args.length > 0) throw new UsageError(`del: give a key or ${selector}, not both`);
@@ -47,7 +47,7 @@ function purges({ values }: Context): boolean {
 async function deletePrefix(context: Context, keyPrefix: string): Promise<number> {
   const { values, io } = context;
   const action = newAction("delete");
-  if (!values.get(yes, false)) await confirm(context, keyPrefix, action);
+  if (!values.get(yes, false)) await confirmDelete(context, keyPrefix, action);
   const { deleted, isExact, isRecorded, since, until } = await showingProgress(context, (shared, progress) =>
     new PrefixDelete(shared, { prefix: keyPrefix, action, purges: purges(context) }, progress).run(),
   );
@@ -63,23 +63,19 @@ async function deletePrefix(context: Context, keyPrefix: string): Promise<number
   return exitCodes.ok;
 }
 
-/** @throws UsageError without a terminal, and CommandError unless the user agrees */
-async function confirm(context: Context, keyPrefix: string, action: string): Promise<void> {
+async function confirmDelete(context: Context, keyPrefix: string, action: string): Promise<void> {
   const { values, io } = context;
   const space = `keyspace ${values.get(keyspace, "default")}`;
   const which =
     keyPrefix === ""
       ? `all keys in ${space}`
       : `all keys in ${space} that start with ${plainText(keyPrefix)}`;
-  const erases = purges(context);
-  if (!erases) io.err(await undoNotice(context, keyPrefix, action));
-  const answer = await io.ask(
-    `Delete ${which}${erases ? ", and permanently erase their history" : ""}? [y/N] `,
-  );
-  if (answer === undefined && erases)
-    throw new UsageError(`del: this permanently deletes ${which}, with their history: confirm with --yes`);
-  if (answer === undefined) throw new UsageError(`del: this deletes ${which}: confirm with --yes`);
-  if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError(exitCodes.failed, "nothing was deleted");
+  if (purges(context)) {
+    const question = `Delete ${which}, and permanently erase their history?`;
+    return confirm(context, "del", `permanently deletes ${which}, with their history`, question);
+  }
+  io.err(await undoNotice(context, keyPrefix, action));
+  await confirm(context, "del", `deletes ${which}`, `Delete ${which}?`);
 }
 
 /**

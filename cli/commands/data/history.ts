@@ -3,13 +3,12 @@ import type { ApiType } from "#proto";
 import { plural } from "#runtime";
 import { type Api, openApi } from "../../api/api.ts";
 import { asDocument, printList } from "../../api/documents.ts";
-import { pathOf } from "../../api/keys.ts";
+import { pathOf, periodOf } from "../../api/keys.ts";
 import { Pager } from "../../api/pager.ts";
 import type { Query } from "../../api/request.ts";
-import { serverTimeMicros } from "../../api/server-time.ts";
 import * as flags from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
-import { formatTime, timeResolver } from "../../args/times.ts";
+import { formatTime } from "../../args/times.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { type KeyProgress, showingProgress } from "../../output/key-progress.ts";
@@ -35,12 +34,7 @@ export const history: Run = async (context) => {
   const prefix = values.get(flags.prefix);
   if ((key === undefined) === (prefix === undefined))
     throw new UsageError('history: give a key or --prefix; --prefix "" selects all keys');
-  const api = openApi(context);
-  const timeOf = timeResolver(values, () => serverTimeMicros(api));
-  const since = await timeOf(flags.since);
-  const until = await timeOf(flags.until);
-  if (since !== undefined && until !== undefined && until < since)
-    throw new UsageError(`history: --until (${formatTime(until)}) is before --since (${formatTime(since)})`);
+  const { since, until } = await periodOf(context, openApi(context), "history");
   const query = {
     key,
     prefix,

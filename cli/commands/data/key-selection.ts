@@ -1,5 +1,5 @@
 import { all, prefix } from "../../args/flags.ts";
-import { UsageError } from "../../args/setting.ts";
+import { requireCommandLine, UsageError } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
 
 /**
@@ -13,8 +13,7 @@ export function prefixOf({ values }: Context, command: "del" | "undo"): string |
       throw new UsageError(`${command}: --prefix is empty; to select every key, use --all`);
     return keyPrefix;
   }
-  if (values.source(all) !== "flag")
-    throw new UsageError(`${command}: --all is valid only on the command line`);
+  requireCommandLine(values, command, [all]);
   if (keyPrefix !== undefined) throw new UsageError(`${command}: give --prefix or --all, not both`);
   return "";
 }

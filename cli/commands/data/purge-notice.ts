@@ -29,7 +29,7 @@ async function holdersInCluster(context: Context): Promise<string[]> {
   return [
     ...archives
       .filter((archive) => (archive.keyspace ?? name) === name)
-      .map(({ location = "" }) => `the archive ${plainText(location)} until it is pruned, and its standbys`),
+      .map(({ location }) => `the archive ${plainText(location)} until it is pruned, and its standbys`),
     ...nodes
       .filter(({ liveness, replicas }) => liveness !== "up" && replicas !== 0)
       .map((node) => `node ${node.name}, which is ${node.liveness}, until it has caught up`),

@@ -2,14 +2,15 @@ import { plural } from "#runtime";
 import { newAction, withAction } from "../../api/action.ts";
 import { openApi } from "../../api/api.ts";
 import { print } from "../../api/documents.ts";
+import { periodOf } from "../../api/keys.ts";
 import { Pager } from "../../api/pager.ts";
 import { RequestError } from "../../api/request.ts";
-import { serverTimeMicros } from "../../api/server-time.ts";
 import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
-import { formatTime, timeResolver } from "../../args/times.ts";
+import { formatTime } from "../../args/times.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { confirm } from "../../output/confirm.ts";
 import { type KeyProgress, showingProgress } from "../../output/key-progress.ts";
 import { plainText } from "../../output/values.ts";
 import { deferInterrupt } from "./interruption.ts";
@@ -43,12 +44,8 @@ export const undo: Run = async (context) => {
     print(context, result, () => `${preview.summary}\n`);
     return exitCodeOf(preview);
   }
-  if (!values.get(set.yes, false)) {
-    const answer = await io.ask(`Revert ${plural(preview.writes, "key")}? [y/N] `);
-    if (answer === undefined)
-      throw new UsageError(`undo: this changes ${plural(preview.writes, "key")}: confirm with --yes`);
-    if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError(exitCodes.failed, "nothing was changed");
-  }
+  const keys = plural(preview.writes, "key");
+  if (!values.get(set.yes, false)) await confirm(context, "undo", `changes ${keys}`, `Revert ${keys}?`);
   return revert(context, selected, preview);
 };
 
@@ -101,11 +98,7 @@ async function argumentsOf(context: Context): Promise<UndoArguments> {
     throw new UsageError(
       "undo: give --since, such as --since 10m, or --action; kvorum history lists the changes",
     );
-  const timeOf = timeResolver(values, () => serverTimeMicros(openApi(context)));
-  const since = await timeOf(set.since);
-  const until = await timeOf(set.until);
-  if (since !== undefined && until !== undefined && until < since)
-    throw new UsageError(`undo: --until (${formatTime(until)}) is before --since (${formatTime(since)})`);
+  const { since, until } = await periodOf(context, openApi(context), "undo");
   return { ...keys, since, until, by, action, type };
 }
 
@@ -210,7 +203,7 @@ function exitCodeOf({ isBlocked }: Tally): number {
 }
 
 /** One line for each key, so that the list needs no memory. */
-function listSkipped({ values, io }: Context, { skipped = [] }: Page): Promise<void> {
+function listSkipped({ values, io }: Context, { skipped }: Page): Promise<void> {
   const asJson = values.get(set.json, false);
   const lineOf = (item: UndoneKey): string =>
     asJson ? JSON.stringify(item) : `skipped (${item.result}): ${plainText(item.key)}`;

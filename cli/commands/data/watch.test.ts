@@ -65,11 +65,6 @@ it("prints the transactions of a watch in commit order, and when its initial sta
   expect(urls().at(-1)).toBe("/v1/watch?prefix=&order=commit&from=t2");
 });
 
-it("fails on a server that ignores the order", async () => {
-  const outcome = await watchUntil("never", ["--order", "commit"], { body: ndjson(progress("t0")) });
-  expect(outcome).toMatchObject({ out: "", err: expect.stringContaining("ignores --order") });
-});
-
 it.each([
   { name: "as text", argv: [], out: "put\ta\ta!\ndelete\ta\n" },
   { name: "as JSON", argv: ["--json"], out: ndjson(put("a", 1), gone("a", 2)) },

@@ -67,8 +67,6 @@ async function* eventsOf(context: Context, signal: AbortSignal): AsyncIterable<D
           const { type, token } = event;
           if (type === "problem") throw errorOf(event);
           if (type !== "progress") yield event;
-          else if (range.order !== undefined && event["time"] === undefined)
-            throw new CommandError(exitCodes.failed, "the server ignores --order; upgrade it");
           else if (isReadyDue && event["ready"] === true) {
             isReadyDue = false;
             yield { type: "ready", token, time: event["time"] };

@@ -65,15 +65,14 @@ describe("kvorum dev", () => {
   );
 
   it.each([
-    [{}, {}, 86_400_000, true],
-    [{ history: "7d" }, {}, 7 * 86_400_000, true],
-    [{ history: "off" }, {}, undefined, undefined],
-    [{}, { KVORUM_HISTORY: "off" }, undefined, undefined],
-    [{ "prefer-history": "false" }, {}, undefined, undefined],
-    [{ "prefer-history": "false", history: "1h" }, {}, 3_600_000, undefined],
-  ])("with %o and the variables %o keeps %s ms of history", (flags, environment, historyMs, isInherited) => {
-    const plan = planDev(options(flags, environment).spec, undefined);
-    expect([plan.historyMs, plan.prefersHistory]).toEqual([historyMs, isInherited]);
+    [{}, {}, ""],
+    [{ history: "7d" }, {}, "--history 604800000ms"],
+    [{ history: "off" }, {}, "--history 0ms"],
+    [{}, { KVORUM_HISTORY: "off" }, "--history 0ms"],
+    [{ "prefer-history": "false" }, {}, "--no-prefer-history"],
+    [{ "prefer-history": "false", history: "1h" }, {}, "--history 3600000ms --no-prefer-history"],
+  ])("with %o and the variables %o is created with %j", (flags, environment, want) => {
+    expect(options(flags, environment).historyFlags.join(" ")).toBe(want);
   });
 
   it("starts an existing cluster as it is, without a note", () => {

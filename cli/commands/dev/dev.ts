@@ -4,7 +4,6 @@ import { parseTokenLines, tokenComment } from "#proto";
 import { decodeText } from "#runtime/text";
 import { startNatsServer } from "#transport";
 import { type Action, withActions } from "../../args/actions.ts";
-import { firstHistoryOf } from "../../args/first-history.ts";
 import * as set from "../../args/flags.ts";
 import { flagsOf } from "../../args/flags-of.ts";
 import { layoutOf } from "../../args/layout.ts";
@@ -72,7 +71,6 @@ export function devOptions(values: Values, command: readonly string[]): DevOptio
       partition: values.get(set.partition),
       layout: layoutOf(values),
       historyMs: values.get(set.bootstrapHistory),
-      history: firstHistoryOf(values),
       isClosed: values.get(set.startClosed, false),
       httpPort: values.get(set.httpPort, 7401),
       natsPort: values.get(set.natsPort, 7422),
@@ -82,6 +80,7 @@ export function devOptions(values: Values, command: readonly string[]): DevOptio
     restart: values.get(set.restart, true),
     command,
     ...(memoryBytes === undefined ? {} : { memoryBytes }),
+    historyFlags: flagsOf(values, [set.bootstrapHistory, set.preferHistory]),
     nodeFlags: flagsOf(values, set.serverSettings),
     firstNodeFlags: flagsOf(values, set.listenerSettings),
     ...(token === undefined ? {} : { token }),

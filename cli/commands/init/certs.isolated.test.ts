@@ -1,4 +1,5 @@
 // @module-tag slow
+
 import { spawnSync } from "node:child_process";
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import {
@@ -20,6 +21,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, 
 import { authorityExpiryMs, certificatesOf } from "#transport";
 import { createAuthority, issueCertificate } from "../../deployment/certificates.ts";
 import { installScript } from "../../deployment/scripts.ts";
+import { healthyCluster } from "../../testing/documents.ts";
 import { CliFixture, type Outcome } from "../../testing/fixture.ts";
 
 const dayMs = 86_400_000;
@@ -303,7 +305,9 @@ it.each([
         `kvorum_certificate_expiry_timestamp_seconds{file="${file}"} ${(Date.now() + left * dayMs) / 1000}\n`,
     )
     .join("");
-  fixture.respond = ({ url }) => ({ body: url === "/metrics" ? body : "{}" });
+  fixture.respond = ({ url }) => ({
+    body: url === "/metrics" ? body : JSON.stringify({ ...healthyCluster, items: [] }),
+  });
   const { code, out } = await fixture.kvorum(["doctor"]);
   expect([code, out]).toEqual([days < 0 ? 1 : 0, expect.stringMatching(line)]);
 });

@@ -39,7 +39,6 @@ export const initCommand: Command = {
     "kvorum init --add d.example",
     "kvorum init --update-scripts                    # before an upgrade",
   ],
-  passes: false,
   settings: [
     initCluster,
     initDir,
@@ -77,7 +76,6 @@ export const certsCommand: Command = {
     "kvorum certs issue web.example         # for a router or another client",
   ],
   actions: ["renew", "add-authority", "switch-authority", "drop-authority", "issue"],
-  passes: false,
   settings: [initCluster, certsDir, certsDeploy, certsInstalled, set.json, set.config],
   load: async () => (await import("./certs.ts")).certs,
 };

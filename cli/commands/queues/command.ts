@@ -18,7 +18,6 @@ export const queuesCommand: Command = {
     "kvorum queues rm mails --all --yes      # only its failed jobs",
   ],
   actions: ["show", "schedules", "pause", "resume", "get", "cancel", "failed", "retry", "rm"],
-  passes: false,
   settings: [prefix, limit, cursor, all, yes, ...dataSettings],
   targets: [prefix, all, keyspace],
   load: async () => (await import("./queues.ts")).queues,

@@ -2,9 +2,11 @@
  * How `kvorum queues` prints queues, jobs and schedules. Their texts are escaped.
  * @module
  */
+
 import type { QueueCounts, Schedule } from "#client";
 import type { FoundJob, ListedJob } from "#client/internal";
 import { toJson, utf8Of } from "#client/internal";
+import { exactDuration } from "../../args/times.ts";
 import type { Column } from "../../output/table.ts";
 import { plainText } from "../../output/values.ts";
 
@@ -49,24 +51,12 @@ export const scheduleColumns: readonly Column<ScheduleRow>[] = [
   {
     title: "WHEN",
     cell: ({ every_ms: everyMs = 0, cron, timezone }) =>
-      cron === undefined ? `every ${periodText(everyMs)}` : plainText(`${cron} (${timezone})`),
+      cron === undefined ? `every ${exactDuration(everyMs)}` : plainText(`${cron} (${timezone})`),
   },
   { title: "NEXT", cell: ({ next_at: nextAt }) => nextAt?.toJSON() ?? "never" },
   { title: "PRIORITY", cell: ({ priority }) => plainText(priority), right: true },
   { title: "ATTEMPTS", cell: ({ attempts }) => plainText(attempts), right: true },
 ];
-
-/** In the largest unit that keeps it exact. */
-function periodText(ms: number): string {
-  const units = [
-    ["d", 86_400_000],
-    ["h", 3_600_000],
-    ["m", 60_000],
-    ["s", 1_000],
-  ] as const;
-  const [unit, unitMs] = units.find(([, size]) => ms % size === 0) ?? ["ms", 1];
-  return `${ms / unitMs}${unit}`;
-}
 
 export function failedRow({
   id,

@@ -3,9 +3,10 @@ import { commandErrorOf, openClient } from "../../api/client.ts";
 import { print, printList } from "../../api/documents.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import { keyspace, yes } from "../../args/flags.ts";
-import { UsageError } from "../../args/setting.ts";
+import { requireCommandLine, UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { confirm } from "../../output/confirm.ts";
 import { KeyProgress, showingProgress } from "../../output/key-progress.ts";
 import { shellWord } from "../../output/shell.ts";
 import { plainText } from "../../output/values.ts";
@@ -157,16 +158,8 @@ function checkSelection({ values }: Context, action: string, ids: readonly strin
     return ids.length > 0 ? undefined : fail("give the ids of waiting or delayed jobs");
   if (!values.get(all, false))
     return ids.length > 0 ? undefined : fail("give the ids of failed jobs, or --all");
-  if (values.source(all) !== "flag") fail("--all is valid only on the command line");
+  requireCommandLine(values, `queues ${action}`, [all]);
   if (ids.length > 0) fail("give ids or --all, not both");
-}
-
-/** @throws UsageError without a terminal, and CommandError unless the user agrees */
-async function confirmRemoval(context: Context, name: string): Promise<void> {
-  const which = `all failed jobs of ${describe(context, name)}`;
-  const answer = await context.io.ask(`Delete ${which}? [y/N] `);
-  if (answer === undefined) throw new UsageError(`queues rm: this deletes ${which}: confirm with --yes`);
-  if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError(exitCodes.failed, "nothing was deleted");
 }
 
 async function* failedIds(directory: QueueDirectory, name: string): AsyncIterable<readonly string[]> {
@@ -193,7 +186,10 @@ function changing(action: keyof typeof changes): Action {
     checkSelection(context, action, given);
     const isAll = given.length === 0;
     const directory = await directoryWith(context, name);
-    if (action === "rm" && isAll && !values.get(yes, false)) await confirmRemoval(context, name);
+    if (action === "rm" && isAll && !values.get(yes, false)) {
+      const which = `all failed jobs of ${describe(context, name)}`;
+      await confirm(context, "queues rm", `deletes ${which}`, `Delete ${which}?`);
+    }
     const queue = directory.open(name);
     const checkInterrupt = deferInterrupt(context);
     const progress = new KeyProgress(io, false);

@@ -2,6 +2,7 @@
  * `kvorum node` and `kvorum router`: turns settings into options, and runs the server.
  * @module
  */
+
 import { Socket } from "node:net";
 import { resolve as resolvePath } from "node:path";
 import type {
@@ -11,8 +12,8 @@ import type {
   RunningServer,
   ServerOptions,
 } from "#node/config";
+import { firstHistory } from "#node/config";
 import { realClock } from "#runtime";
-import { firstHistoryOf } from "../../args/first-history.ts";
 import * as set from "../../args/flags.ts";
 import { layoutOf } from "../../args/layout.ts";
 import type { Setting } from "../../args/setting.ts";
@@ -160,7 +161,10 @@ function creationOptions(values: Values): Pick<NodeOptions, "bootstrap" | "found
   const spec: BootstrapOptions = {
     ...layoutOf(values),
     replicas: values.get(set.replicas, 3),
-    ...firstHistoryOf(values),
+    ...firstHistory({
+      historyMs: values.get(set.bootstrapHistory),
+      prefersHistory: values.get(set.preferHistory),
+    }),
     ...(values.get(set.startClosed, false) ? { isClosed: true } : {}),
   };
   if (values.get(set.bootstrap, false)) {

@@ -10,7 +10,6 @@ export const standbyCommands: readonly Command[] = [
     args: ["[action]"],
     examples: ["kvorum standby", "kvorum standby enter    # on the primary, before a planned switch"],
     actions: ["enter"],
-    passes: false,
     settings: [confirmed, ...clientSettings],
     load: async () => (await import("./commands.ts")).standby,
   },
@@ -19,7 +18,6 @@ export const standbyCommands: readonly Command[] = [
     summary: "Make a standby accept writes once its primary has stopped writing and it has the whole archive",
     args: [],
     examples: ["kvorum promote", "kvorum promote --until 2026-03-01T12:00:01.000000Z --yes"],
-    passes: false,
     settings: [
       confirmed,
       drainUntil,

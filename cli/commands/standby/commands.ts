@@ -12,13 +12,13 @@ import {
 import { openAdmin } from "../../api/admin.ts";
 import { print } from "../../api/documents.ts";
 import { withoutPassword } from "../../args/parse.ts";
-import { UsageError } from "../../args/setting.ts";
+import { requireCommandLine, UsageError } from "../../args/setting.ts";
 import { formatTime, timeResolver } from "../../args/times.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { confirm } from "../../output/confirm.ts";
 import { environmentOf } from "../backup/environment.ts";
 import { openArchiveStore } from "../backup/store.ts";
-import { confirm } from "./confirm.ts";
 import { archiveSource, confirmed, drainUntil, whileLoading } from "./flags.ts";
 
 /** `kvorum standby [enter]` */
@@ -39,7 +39,7 @@ export const standby: Run = async (context) => {
   await enterStandby(environment.cluster);
   const entered = await fetchStatus(environment.cluster);
   // The clocks of the responding node and of a shard's leader may be off in opposite directions (R25).
-  const until = entered.time + 2_000 * Number(config?.["max_clock_skew_ms"] ?? 0);
+  const until = entered.time + 2_000 * Number(config["max_clock_skew_ms"] ?? 0);
   const lines = [
     `cluster ${cluster} rejects writes; to accept them again: kvorum promote`,
     `to switch to its standby without a loss, run there: kvorum promote --until ${formatTime(until)}`,
@@ -53,8 +53,7 @@ const forceWarning = "--force does not wait for the primary or its archive, whos
 export const promote: Run = async (context) => {
   const { values, io } = context;
   const force = values.get(whileLoading, false);
-  if (force && values.source(whileLoading) !== "flag")
-    throw new UsageError("promote: --force is valid only on the command line");
+  if (force) requireCommandLine(values, "promote", [whileLoading]);
   const environment = environmentOf(context);
   const status = await drain(context, environment, force);
   const { state } = status;

@@ -1,24 +1,21 @@
 import { isArchive, Replayer } from "#backup";
 import { at, dryRun, into, keyspace, overwrite, prefix, stream, yes } from "../../args/flags.ts";
-import { UsageError } from "../../args/setting.ts";
+import { requireCommandLine, UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
+import { confirm } from "../../output/confirm.ts";
 import { environmentOf } from "../backup/environment.ts";
 import { merge } from "../backup/flags.ts";
 import { selectorOf } from "../backup/restore-options.ts";
 import { absoluteLocation } from "../backup/scope.ts";
 import { openArchiveStore } from "../backup/store.ts";
-import { confirm } from "./confirm.ts";
 import { followArchive, reload, withConfiguration } from "./flags.ts";
 
 /** `kvorum restore ARCHIVE --follow` */
 export const restoreAndFollow: Run = async (context) => {
   const { values, args } = context;
   const [source = ""] = args;
-  for (const setting of [followArchive, overwrite]) {
-    if (!["flag", "default"].includes(values.source(setting)))
-      throw new UsageError(`restore: --${setting.flag} is valid only on the command line`);
-  }
+  requireCommandLine(values, "restore", [followArchive, overwrite]);
   const selectors = [keyspace, prefix].filter((setting) => selectorOf(context, setting) !== undefined);
   for (const setting of [at, ...selectors, into, merge, dryRun, stream]) {
     const given = values.source(setting);

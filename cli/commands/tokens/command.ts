@@ -14,7 +14,6 @@ export const tokensCommand: Command = {
     "kvorum tokens revoke billing",
   ],
   actions: ["list", "create", "show", "set", "rotate", "revoke"],
-  passes: false,
   settings: [...tokenSettings, ...clientSettings],
   load: async () => (await import("./tokens.ts")).tokens,
 };

@@ -3,6 +3,7 @@ import { openAdmin } from "../../api/admin.ts";
 import { print, printList } from "../../api/documents.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import { type Setting, UsageError } from "../../args/setting.ts";
+import { exactDuration } from "../../args/times.ts";
 import type { Context, Run } from "../../command.ts";
 import { shellWord } from "../../output/shell.ts";
 import { bytesText, type Column, facts } from "../../output/table.ts";
@@ -39,18 +40,11 @@ function flagOf<T>({ values }: Context, setting: Setting<T>): T | null | undefin
   return values.source(setting) === "flag" ? (values.get(setting) ?? null) : undefined;
 }
 
-/** Uses the largest unit that loses nothing, because the audit log shows the text. */
-function ttlText(ms: number): string {
-  const units = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000 });
-  const [unit, size] = units.find(([, each]) => ms % each === 0) ?? ["ms", 1];
-  return `${ms / size}${unit}`;
-}
-
 function fieldsOf(context: Context): Readonly<Record<string, unknown>> {
   const ttlMs = flagOf(context, tokenTtl);
   return {
     grants: flagOf(context, grants),
-    ttl: typeof ttlMs === "number" ? ttlText(ttlMs) : ttlMs,
+    ttl: typeof ttlMs === "number" ? exactDuration(ttlMs) : ttlMs,
     requests_per_s: flagOf(context, requestsPerS),
     bytes_per_s: flagOf(context, bytesPerS),
   };

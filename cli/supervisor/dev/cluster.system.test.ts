@@ -102,7 +102,6 @@ function run({ spec, environment, ephemeral, ...given }: Given = {}): Promise<nu
       spec: {
         nodes: 2,
         layout: { partition: "hash", shards: 2 },
-        history: {},
         ...defaults,
         httpPort: ports.http,
         natsPort: ports.nats,
@@ -112,6 +111,7 @@ function run({ spec, environment, ephemeral, ...given }: Given = {}): Promise<nu
       fresh: false,
       restart: true,
       command: [],
+      historyFlags: [],
       nodeFlags: [],
       firstNodeFlags: [],
       ...given,

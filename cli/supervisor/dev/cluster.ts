@@ -31,6 +31,8 @@ export interface DevOptions {
   readonly command: readonly string[];
   /** The memory budget of each node. By default the nodes share the machine. */
   readonly memoryBytes?: number;
+  /** Flags for the key history of a new cluster. */
+  readonly historyFlags: readonly string[];
   /** Flags for every node. */
   readonly nodeFlags: readonly string[];
   /** Flags for node 1 only, because a port can be bound only once. */
@@ -93,23 +95,14 @@ async function checkPortsFree(plan: DevPlan): Promise<void> {
   );
 }
 
-function bootstrapFlagsOf({
-  shards,
-  replicas,
-  partition,
-  prefersRange,
-  historyMs,
-  prefersHistory,
-  isClosed,
-}: DevPlan): string[] {
+function bootstrapFlagsOf(plan: DevPlan, { historyFlags }: DevOptions): string[] {
+  const { shards, replicas, partition, prefersRange, isClosed } = plan;
   return [
     "--bootstrap",
     ...(prefersRange === true ? [] : ["--shards", `${shards}`, "--partition", partition]),
     "--replicas",
     `${replicas}`,
-    "--history",
-    historyMs === undefined ? "off" : `${historyMs}ms`,
-    ...(prefersHistory === true ? [] : ["--no-prefer-history"]),
+    ...historyFlags,
     ...(isClosed === true ? ["--start-closed"] : []),
   ];
 }
@@ -220,7 +213,8 @@ class DevCluster {
         ...this.#options.nodeFlags,
         ...(isFirst ? this.#options.firstNodeFlags : []),
       ],
-      bootstrapFlags: isFirst && !this.#marker.bootstrapped ? bootstrapFlagsOf(this.#plan) : [],
+      bootstrapFlags:
+        isFirst && !this.#marker.bootstrapped ? bootstrapFlagsOf(this.#plan, this.#options) : [],
       logPath: paths.log,
     };
     rotateLog(paths.log);

@@ -1,16 +1,11 @@
 import { randomBytes } from "node:crypto";
+import type { NatsServer } from "#transport";
 import { restartBackoff } from "../supervisor.ts";
 import { natsFolder, natsTokenPath, writeSecret } from "./data.ts";
 import { DevFailure } from "./failure.ts";
 
 /** A nats-server that can be restarted on the same port, and that never outlives this process. */
-export interface ManagedNats {
-  readonly url: string;
-  /** undefined while it does not run. */
-  readonly pid: number | undefined;
-  restart(): Promise<void>;
-  stop(): Promise<void>;
-}
+export type ManagedNats = Pick<NatsServer, "url" | "pid" | "restart" | "stop">;
 
 export interface NatsDependencies {
   readonly startNats: (options: {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { firstHistory, firstLayout } from "#node/config";
+import { firstLayout } from "#node/config";
 import { type DevSpec, defaultReplicas, type ExistingCluster, planDev } from "./plan.ts";
 
 const none: DevSpec = {
@@ -8,7 +8,6 @@ const none: DevSpec = {
   replicas: undefined,
   partition: undefined,
   layout: firstLayout({}),
-  history: firstHistory({}),
   httpPort: 7401,
   natsPort: 7422,
 };

@@ -1,4 +1,4 @@
-import type { FirstHistory, Layout, Partition } from "#node/config";
+import type { Layout, Partition } from "#node/config";
 import { plural } from "#runtime";
 import { UsageError } from "../../args/setting.ts";
 
@@ -11,8 +11,6 @@ export interface DevSpec {
   /** What a new cluster gets: `shards` and `partition` with their defaults. */
   readonly layout: Layout;
   readonly historyMs?: number | undefined;
-  /** What a new cluster gets: `historyMs` with its default. */
-  readonly history: FirstHistory;
   readonly isClosed?: boolean;
   readonly httpPort: number;
   readonly natsPort: number;
@@ -38,10 +36,8 @@ export interface DevPlan {
   readonly partition: Partition;
   /** The cluster began with one replica only for lack of nodes, so its third node raises that to three. */
   readonly raisesReplicas: boolean;
-  /** These four apply only when the cluster is created. */
+  /** These two apply only when the cluster is created. */
   readonly prefersRange?: true;
-  readonly historyMs?: number;
-  readonly prefersHistory?: true;
   readonly isClosed?: true;
   readonly httpPort: number;
   readonly natsPort: number;
@@ -83,7 +79,6 @@ export function planDev(spec: DevSpec, existing: ExistingCluster | undefined): D
     raisesReplicas,
     partition,
     ...(spec.layout.prefersRange === true && isSameLayout ? { prefersRange: true } : {}),
-    ...spec.history,
     ...(spec.isClosed === true && existing?.bootstrapped !== true ? { isClosed: true } : {}),
     httpPort: spec.httpPort,
     natsPort: spec.natsPort,

@@ -2,7 +2,7 @@
  * Checks the readiness of a dev cluster through its public HTTP API.
  * @module
  */
-
+import type { ApiType } from "#proto";
 import { asDocument, documentsOf } from "#proto/responses";
 import { plural } from "#runtime";
 import { sendRequest } from "../../api/http-request.ts";
@@ -30,7 +30,8 @@ export async function checkReady(
   const waiting = responses.filter(({ ok }) => !ok).map(({ name }) => name);
   if (waiting.length > 0) return { ready: false, missing: `not ready: ${waiting.join(", ")}` };
   const [first = ""] = nodes.values();
-  const { total, healthy } = shardCountsOf((await fetch(`${first}/v1/admin/cluster`))?.body);
+  const status: Partial<ApiType<"Cluster">> = asDocument((await fetch(`${first}/v1/admin/cluster`))?.body);
+  const { total = 0, healthy = 0 } = status.shards ?? {};
   const ready = total >= shards && healthy === total;
   return {
     ready,
@@ -48,13 +49,6 @@ export async function isUnknownNode(name: string, urls: Iterable<string>, fetch:
     if (Array.isArray(items)) return !documentsOf(items).some((node) => node["name"] === name);
   }
   return false;
-}
-
-function shardCountsOf(body: unknown): { readonly total: number; readonly healthy: number } {
-  const counts = typeof body === "object" && body !== null && "shards" in body ? body.shards : undefined;
-  if (typeof counts !== "object" || counts === null || !("total" in counts && "healthy" in counts))
-    return { total: 0, healthy: 0 };
-  return { total: Number(counts.total), healthy: Number(counts.healthy) };
 }
 
 /** @param token - the bearer token, if the cluster requires one */

@@ -1,1 +1,0 @@
-export type { ApiType as Received } from "#proto";
