@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { ProtocolError } from "../codec/msgpack.ts";
+import { decode, ProtocolError } from "../codec/msgpack.ts";
 import type { ShardDescriptor } from "../keys/shards.ts";
 import {
   type ChangesRequest,
@@ -13,6 +13,7 @@ import {
 const key = Uint8Array.of(0, 1, 97);
 const whole: ChangesRequest = {
   shard: 7,
+  log: 7,
   version: 2,
   keyspace: 1,
   start: key,
@@ -27,7 +28,7 @@ it.each<ChangesRequest>([
   whole,
   { ...whole, after: { revision: 5 }, until: 9 },
   { ...whole, after: { revision: 5, of: 3 }, floor: true },
-  { ...whole, log: 7, resolvedMicros: 0 },
+  { ...whole, log: 3, resolvedMicros: 0 },
   { ...whole, floorMicros: 9 },
   { ...whole, filter: { offset: 2, lengths: [0, 5], bits: Uint8Array.of(1, 2) } },
 ])("a changes request round-trips", (request) => {
@@ -78,6 +79,27 @@ it.each<ChangesResult>([
   { kind: "no_replica" },
 ])("a response round-trips: $kind", (result) => {
   expect(decodeChangesResult(encodeChangesResult(result))).toEqual(result);
+});
+
+it("R58: the fields have the positions of release 0.10.0", () => {
+  const request = { ...whole, after: { revision: 5 }, floorMicros: 9 };
+  const head = [7, 2, 1, key, whole.end, [5, null], null, true, false, 5_000, 1_000, 7];
+  expect(decode(encodeChangesRequest(request))).toEqual([...head, null, 9]);
+  expect(decode(encodeChangesRequest({ ...whole, after: request.after }))).toEqual(head);
+  const changes = [{ kind: "delete", key, revision: 3 }] as const;
+  const results: [ChangesResult, unknown[]][] = [
+    [{ kind: "changes", changes, upTo: 4, more: true }, [[[2, key, 3, null]], 4, true, null]],
+    [{ kind: "changes", changes: [], upTo: 4, more: false, resolvedMicros: 2 }, [[], 4, false, null, 2]],
+    [{ kind: "before", group: 3, at: 9 }, [3, 9]],
+    [{ kind: "merged", group: 3, at: 9, start: key, end: whole.end }, [3, 9, key, whole.end]],
+    [{ kind: "no_log", version: 2 }, [2]],
+    [{ kind: "epoch_mismatch", current: [shard] }, [[[7, 1, key, whole.end, 3, 1, [[1, 1, "voter"]]]]]],
+    [{ kind: "compacted", since: 9 }, [9]],
+    [{ kind: "not_now", detail: "why" }, ["why", null]],
+    [{ kind: "no_replica" }, []],
+  ];
+  for (const [result, fields] of results)
+    expect(decode(encodeChangesResult(result))).toEqual([result.kind, ...fields]);
 });
 
 it("R40: a malformed message is rejected with its name in the error", () => {

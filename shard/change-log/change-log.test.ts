@@ -15,6 +15,7 @@ const limits = { keepMs: 1_000, keepBytes: 2 ** 26 };
 const request: ChangesRequest = {
   ...all,
   shard: 1,
+  log: 1,
   version: 1,
   keyspace: 1,
   values: false,

@@ -51,7 +51,7 @@ export function resolvePosition(
   after: Position,
 ): number | ChangesRejection {
   // The router must learn of every merge up to the version that it knows.
-  if (request.log !== undefined && request.version > descriptor.epoch.version) return lagging;
+  if (request.version > descriptor.epoch.version) return lagging;
   const place = placeIn(
     shard,
     { group: shard.group, retention, purges: shard.changeLog.purges },
@@ -95,10 +95,9 @@ function placeIn(
   request: ChangesRequest,
   after: Position,
 ): number | ChangesRejection {
-  const { until = Number.POSITIVE_INFINITY, log } = request;
+  const { until = Number.POSITIVE_INFINITY } = request;
   // Checked first: if keys were split off and merged back, the merged shard's position overrides this one's.
-  const merge =
-    log === undefined ? undefined : changeLog.adopted.lastMerge(group, request, after.revision, until);
+  const merge = changeLog.adopted.lastMerge(group, request, after.revision, until);
   if (merge !== undefined)
     return { kind: "merged", group: merge.group, at: merge.at, start: merge.start, end: merge.end };
   const { origin, spans } = retention;
@@ -122,7 +121,6 @@ function redirectToHolder(
   own: ShardDescriptor,
   request: ChangesRequest,
 ): ChangesRejection {
-  if (request.version > own.epoch.version) return lagging;
   const { version, keyspace, start } = request;
   const current = shard.mismatch(version, keyspace, shard.holds(keyspace, start) ? own.end : start);
   invariant(current !== undefined, "a range that a shard does not hold has a key outside the shard");

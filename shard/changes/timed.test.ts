@@ -50,7 +50,7 @@ class Shard extends ReplicaFixture {
   ): { lines: string[]; resolved?: number | undefined } | string {
     const { changeLog, clockMicros, resolvedMicros } = this.machine;
     const { id, keyspace, start, end, epoch } = testDescriptor;
-    const range = { shard: id, version: epoch.version, keyspace, start, end };
+    const range = { shard: id, log: id, version: epoch.version, keyspace, start, end };
     const request = {
       ...range,
       values: true,

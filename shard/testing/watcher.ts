@@ -14,7 +14,7 @@ interface Part {
   readonly start: Uint8Array;
   readonly end: Uint8Array;
   readonly position: Position | undefined;
-  /** The ancestors whose changes must be read before the current holder's, oldest first. */
+  /** The earlier owners whose changes must be read before the current holder's, oldest first. */
   readonly earlier: readonly { readonly group: GroupId; readonly until: number }[];
 }
 
@@ -31,6 +31,8 @@ export class TestWatcher {
   readonly #send: (request: ChangesRequest) => ChangesResult;
   readonly #part: Partial<ChangesRequest>;
   readonly #isNaming: boolean;
+  /** Rotates the search for the shard that has adopted a log. */
+  #searches = 0;
 
   /**
    * @param shards - placement's view, used when no replica has named a key's holder
@@ -55,7 +57,7 @@ export class TestWatcher {
     let isCaughtUp = true;
     this.parts = this.parts
       .flatMap((part) => this.#cut(part))
-      .map((part) => {
+      .flatMap((part) => {
         const [next, level] = this.#poll(part);
         isCaughtUp &&= level;
         return next;
@@ -80,14 +82,22 @@ export class TestWatcher {
     return [{ ...part, end }, ...this.#cut({ ...part, start: end })];
   }
 
-  #poll(part: Part): readonly [Part, boolean] {
+  /** The shard itself or, if it was merged away, another candidate in each call. */
+  #keeperOf(log: GroupId, holder: ShardDescriptor): ShardDescriptor {
+    const shards = [...this.#shards()];
+    return shards.find(({ id }) => id === log) ?? shards[this.#searches++ % shards.length] ?? holder;
+  }
+
+  #poll(part: Part): readonly [Part | readonly Part[], boolean] {
     const { start, end, position, earlier } = part;
     const holder = this.#holder(start);
     const [before] = earlier;
-    const shard = before?.group ?? holder.id;
+    const log = before?.group ?? holder.id;
+    const shard = before === undefined ? holder : this.#keeperOf(log, holder);
     const result = this.#send({
-      shard,
-      version: holder.epoch.version,
+      shard: shard.id,
+      log,
+      version: shard.epoch.version,
       keyspace: 1,
       start,
       end,
@@ -105,13 +115,14 @@ export class TestWatcher {
         this.delivered.push(...result.changes);
         const isPast = before !== undefined && result.upTo >= before.until;
         const { upTo: revision } = result;
-        const next = { ...part, position: this.#isNaming ? { revision, of: shard } : { revision } };
+        const next = { ...part, position: this.#isNaming ? { revision, of: log } : { revision } };
         const isCaughtUp = !result.more && before === undefined && result.shard === undefined;
         return [isPast ? { ...next, earlier: earlier.slice(1) } : next, isCaughtUp];
       }
       case "before":
-        if (![...this.#shards()].some(({ id }) => id === result.group)) this.compacted = true;
         return [{ ...part, earlier: [{ group: result.group, until: result.at }, ...earlier] }, false];
+      case "merged":
+        return [aroundMerged(part, result), false];
       case "epoch_mismatch":
         this.#routes.learn(result.current);
         return [part, false];
@@ -124,4 +135,18 @@ export class TestWatcher {
         return [part, false];
     }
   }
+}
+
+/** Divides a part into the keys that a merged shard has held, and those before and after them. */
+function aroundMerged(part: Part, merged: Extract<ChangesResult, { kind: "merged" }>): readonly Part[] {
+  const hasHead = compareBytes(part.start, merged.start) < 0;
+  const hasTail = merged.end.length > 0 && (part.end.length === 0 || compareBytes(merged.end, part.end) < 0);
+  const start = hasHead ? merged.start : part.start;
+  const end = hasTail ? merged.end : part.end;
+  const earlier = [{ group: merged.group, until: merged.at }, ...part.earlier];
+  return [
+    ...(hasHead ? [{ ...part, end: start }] : []),
+    { ...part, start, end, earlier },
+    ...(hasTail ? [{ ...part, start: end }] : []),
+  ];
 }

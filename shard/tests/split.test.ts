@@ -10,7 +10,7 @@ import {
   type SplitCommand,
 } from "#proto";
 import type { Core, MemberChange } from "#raft/core";
-import { type BulkMessage, decodeBulk, encodeBulk } from "#raft/host";
+import { type BulkMessage, bulkCodec } from "#raft/host";
 import type { Batch } from "#storage";
 import { calmLink } from "#transport/testing";
 import type { SplitOutcome } from "../service/replicas/proposer.ts";
@@ -364,10 +364,10 @@ describe("a follower that has acknowledged a split without learning of its commi
     const transport = fixture.cluster.transport(node);
     const send = transport.send.bind(transport);
     transport.send = (to, channel, body, ...rest) => {
-      const message = channel === "bulk" ? decodeBulk(body) : undefined;
+      const message = channel === "bulk" ? bulkCodec.decode(body) : undefined;
       if (message?.kind !== "chunk") return send(to, channel, body, ...rest);
       const changed = change(message);
-      return changed === undefined ? "queued" : send(to, channel, encodeBulk(changed), ...rest);
+      return changed === undefined ? "queued" : send(to, channel, bulkCodec.encode(changed), ...rest);
     };
   }
 

@@ -78,13 +78,10 @@ describe("a watcher of all keys from the first write (R27)", () => {
     followed.compare();
   });
 
-  it("continues across merges, or learns that a merged shard's changes are missing", () => {
-    const isWhole = seeds.some((seed) => {
-      const followed = new WatchedFuzz(seed, goodRules);
-      followed.run();
-      if (!followed.follower.compacted) followed.compare();
-      return !followed.follower.compacted;
-    });
-    expect(isWhole).toBe(true);
+  it.each(seeds.slice(0, count))("continues across merges: SEED=%i", (seed) => {
+    const followed = new WatchedFuzz(seed, goodRules);
+    followed.run();
+    expect(followed.follower.compacted).toBe(false);
+    followed.compare();
   });
 });

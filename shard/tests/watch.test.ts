@@ -21,9 +21,10 @@ const group: GroupId = 1;
 let fixture: ClusterFixture;
 
 function question(part: Partial<ChangesRequest> = {}): ChangesRequest {
-  const { epoch, start, end } = fixture.shard(part.shard ?? group);
+  const { id, epoch, start, end } = fixture.shard(part.shard ?? group);
   return {
-    shard: group,
+    shard: id,
+    log: id,
     version: epoch.version,
     keyspace: 1,
     start,
@@ -240,7 +241,7 @@ it("R27: a replica serves no poll for a newer epoch, and finds no log that it ha
   split("m", 2);
   const after = now();
   const { version } = fixture.shard(group).epoch;
-  for (const part of [{ log: group }, { log: 9 }, { end: none }])
+  for (const part of [{ log: group }, { log: 9 }])
     expect(ask(1, { ...part, after, version: version + 1 })).toMatchObject(notNow("not yet applied"));
   expect(ask(1, { after, log: 9 })).toEqual({ kind: "no_log", version });
   expect(ask(1, { after, log: 9, version: version - 1 })).toMatchObject({ kind: "epoch_mismatch" });

@@ -87,7 +87,7 @@ export class ChangesHandler {
       deadlineMs: this.#gate.clock.nowMs() + waitMs,
       bytes: waiterBytes + request.start.length + request.end.length + (request.filter?.bits.length ?? 0),
     };
-    const { log = request.shard } = request;
+    const { log } = request;
     const serve = (): void => (log === request.shard ? this.#prepare(poll) : this.#serveAdopted(poll, log));
     if (!this.#needsReadIndex(request)) return serve();
     this.#host.read(request.shard, { lease: false, timeoutMs: readTimeoutMs }, (outcome) => {
@@ -103,7 +103,7 @@ export class ChangesHandler {
   #needsReadIndex(request: ChangesRequest): boolean {
     const machine = this.#shards.get(request.shard)?.machine;
     if (request.after === undefined) return true;
-    if (machine === undefined || request.log === undefined) return false;
+    if (machine === undefined) return false;
     if (request.log !== request.shard) return machine.changeLog.adopted.find(request.log) === undefined;
     return request.after.revision > machine.clockMicros;
   }
@@ -152,7 +152,7 @@ export class ChangesHandler {
     if (clockBad()) return respond(poll, skewed);
     const { machine } = shard;
     // A router takes the response as proof of its routes, but a frozen shard may have been merged already.
-    if (request.after === undefined && request.log !== undefined && machine.frozen !== undefined)
+    if (request.after === undefined && machine.frozen !== undefined)
       return respond(poll, notNow("the shard is being merged"));
     const wanted = { ...retention(), isTimed: request.resolvedMicros !== undefined };
     // Retention lapses by the shard's clock, which may have been raised far above the wall clock (R95).
@@ -265,7 +265,7 @@ const skewed = notNow("this node's clock is skewed");
 const tooMany = notNow("too many watchers on this node");
 
 function notNow(detail: string, leader?: NodeId): ChangesResult {
-  return leader === undefined ? { kind: "not_now", detail } : { kind: "not_now", detail, leader };
+  return { kind: "not_now", detail, leader };
 }
 
 function notApplied(outcome: Undecided): ChangesResult {
