@@ -37,7 +37,7 @@ export {
   tryDecode,
 } from "./codec/msgpack.ts";
 export { ofWords, readU16, readU32, readU64, writeSorted } from "./codec/numbers.ts";
-export { type Codec, codecOf, type TypeOf } from "./codec/schema.ts";
+export { type Codec, codecOf, type Field, type TypeOf } from "./codec/schema.ts";
 export { shortText } from "./codec/short-text.ts";
 export { type DiskCondition, diskConditions } from "./disk-condition.ts";
 export {

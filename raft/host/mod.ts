@@ -28,7 +28,7 @@ export {
 } from "./replicas/stored.ts";
 export type { ScrubbedRange, ScrubMark } from "./scrub-mark.ts";
 export { installedRanges } from "./snapshots/rows.ts";
-export { type BulkMessage, decodeBulk, encodeBulk, encodeMarker } from "./snapshots/wire.ts";
+export { type BulkMessage, bulkCodec, encodeMarker } from "./snapshots/wire.ts";
 export type {
   ChildInit,
   Creator,

@@ -1,11 +1,11 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { ByteWriter, encode, type GroupId, ProtocolError } from "#proto";
+import { ByteWriter, decode, encode, type GroupId, ProtocolError } from "#proto";
 import { entryBytes, type Message } from "#raft/core";
-import { PackedRows } from "#storage";
+import { families, PackedRows } from "#storage";
 import { defaultLimits } from "./config.ts";
 import { type QuiesceFlag, readMessages, writeMessage } from "./io/wire.ts";
-import { decodeHeartbeat, encodeHeartbeat } from "./liveness/liveness.ts";
+import { heartbeatCodec } from "./liveness/heartbeat-payload.ts";
 import {
   readApplied,
   readEntry,
@@ -14,7 +14,7 @@ import {
   readTruncated,
   replicaValue,
 } from "./log/rows.ts";
-import { type BulkMessage, decodeBlock, decodeBulk, encodeBulk } from "./snapshots/wire.ts";
+import { type BulkMessage, bulkCodec, decodeBlock } from "./snapshots/wire.ts";
 
 const id = fc.integer({ min: 1, max: 2 ** 32 - 1 });
 const count = fc.nat({ max: 2 ** 40 });
@@ -142,9 +142,21 @@ describe("bulk messages", () => {
     fc.assert(
       fc.property(bulk, (m) => {
         // Compare as JSON, because some of the equal byte arrays are views of larger buffers.
-        expect(JSON.stringify(decodeBulk(encodeBulk(m)))).toBe(JSON.stringify(m));
+        expect(JSON.stringify(bulkCodec.decode(bulkCodec.encode(m)))).toBe(JSON.stringify(m));
       }),
     );
+  });
+
+  it("have the positions of every release (R58)", () => {
+    const body = Uint8Array.of(9);
+    const chunk = { kind: "chunk", id: "b:1", group: 4, from: 1, to: 2, sequence: 3, body } as const;
+    const first = { ...chunk, ranges: [{ family: "data", start: body }], takenOver: [5] } as const;
+    const fieldsOf = (message: BulkMessage): unknown => decode(bulkCodec.encode(message));
+    const fields = ["chunk", "b:1", 4, 1, 2, 3, body, null];
+    expect(fieldsOf(chunk)).toEqual([...fields, null]);
+    expect(fieldsOf(first)).toEqual([...fields, [[families.indexOf("data"), body, null]], [5]]);
+    expect(fieldsOf({ kind: "ack", id: "b:1", sequence: 3 })).toEqual(["ack", "b:1", 3]);
+    expect(fieldsOf({ kind: "refused", id: "b:1", reason: "why" })).toEqual(["refused", "b:1", "why"]);
   });
 
   it("with an invalid configuration are rejected before it can be installed", () => {
@@ -162,16 +174,16 @@ describe("bulk messages", () => {
       sequence: 0,
       end: { chunks: 0, checksum: 0, term: 1, meta, ranges: [] },
     };
-    expect(() => decodeBulk(encodeBulk(m))).toThrow(ProtocolError);
+    expect(() => bulkCodec.decode(bulkCodec.encode(m))).toThrow(ProtocolError);
   });
 });
 
 describe("arbitrary bytes", () => {
   const decoders = {
     readMessages,
-    decodeBulk,
+    decodeBulk: bulkCodec.decode,
     decodeBlock,
-    decodeHeartbeat,
+    decodeHeartbeat: heartbeatCodec.decode,
     readHardState,
     readApplied,
     readTruncated,
@@ -201,10 +213,19 @@ describe("arbitrary bytes", () => {
   });
 });
 
+it("R141: a heartbeat has the positions of every release, and needs only the first three", () => {
+  const first = { wallMicros: 1, sinceSyncMs: 2, draining: true };
+  const disk = { ailment: "low_space", syncMs: 3, cold: false, writeBytesPerS: 4 } as const;
+  const heartbeat = { ...first, ...disk, retainedLogs: [{ group: 5, index: 6 }] };
+  const fields = [1, 2, true, "low_space", 3, false, 4, [[5, 6]], null, null, null, null];
+  expect(decode(heartbeatCodec.encode(heartbeat))).toEqual(fields);
+  expect(heartbeatCodec.decode(encode(fields.slice(0, 3)))).toEqual(first);
+});
+
 describe("rows and heartbeats", () => {
   it("round-trip", () => {
     const beat = { wallMicros: 1_700_000_000_000_000, sinceSyncMs: 1.5, draining: true };
-    expect(decodeHeartbeat(encodeHeartbeat(beat))).toEqual(beat);
+    expect(heartbeatCodec.decode(heartbeatCodec.encode(beat))).toEqual(beat);
     expect(readEntry(5, new Uint8Array([1, 0, 0, 0, 0, 1, 2, 9]))).toMatchObject({
       index: 5,
       term: 258,

@@ -7,7 +7,8 @@ import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
 import type { Health } from "../liveness/health.ts";
-import type { Liveness, RetainedLog } from "../liveness/liveness.ts";
+import type { RetainedLog } from "../liveness/heartbeat-payload.ts";
+import type { Liveness } from "../liveness/liveness.ts";
 import { bytesAfter, type LaggingFollower } from "./lagging-follower.ts";
 import type { LaggingFollowers } from "./lagging-followers.ts";
 

@@ -17,7 +17,6 @@ export interface GroupMessage {
   readonly quiesce: QuiesceFlag;
 }
 
-/** Whether the message is an append or its response. */
 /** The position in this list is the wire code, so the order must never change. */
 const kinds: readonly MessageKind[] = [
   "append",

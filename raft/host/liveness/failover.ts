@@ -1,3 +1,4 @@
+import { leaderPenaltyOf } from "./heartbeat-payload.ts";
 import type { BootId, NodeId } from "#proto";
 import type { Clock, Logger } from "#runtime";
 import type { HostLimits, HostTiming } from "../config.ts";
@@ -5,7 +6,7 @@ import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { Health } from "./health.ts";
-import { type Liveness, leaderPenaltyOf } from "./liveness.ts";
+import { type Liveness } from "./liveness.ts";
 import { RequestWindow } from "./request-window.ts";
 import { WakeQueue } from "./wake-queue.ts";
 

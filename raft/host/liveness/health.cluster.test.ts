@@ -1,9 +1,10 @@
 // @module-tag slow
+
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "#proto";
 import type { Transport } from "#transport";
 import { type HostHarness, withLeaders } from "../testing/harness.ts";
-import { decodeHeartbeat, encodeHeartbeat } from "./liveness.ts";
+import { heartbeatCodec } from "./heartbeat-payload.ts";
 
 const three = [1, 2, 3];
 
@@ -156,7 +157,9 @@ describe("a follower with compaction debt (R102)", () => {
       const tap = (_node: NodeId, transport: Transport): Transport => {
         const listen = transport.onHeartbeat.bind(transport);
         transport.onHeartbeat = (handler) =>
-          listen((sender, body) => handler(sender, encodeHeartbeat({ ...decodeHeartbeat(body), cold })));
+          listen((sender, body) =>
+            handler(sender, heartbeatCodec.encode({ ...heartbeatCodec.decode(body), cold })),
+          );
         return transport;
       };
       const h = withLeaders({ tap });

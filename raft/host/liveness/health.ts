@@ -1,10 +1,11 @@
+import { type RoundTripReport } from "./heartbeat-payload.ts";
 import type { DiskCondition } from "#proto";
 import type { Clock, Logger } from "#runtime";
 import { type Engine, type FreeSpaceLevel, freeSpaceLevelOf, lowSpaceThresholdBytes } from "#storage";
 import type { HostLimits, HostTiming } from "../config.ts";
 import type { Writer } from "../io/writer.ts";
 import type { Liveness } from "./liveness.ts";
-import { type RoundTripReport, SlowNode, type Slowness } from "./slow-node.ts";
+import { SlowNode, type Slowness } from "./slow-node.ts";
 import { SlowSyncs } from "./slow-syncs.ts";
 
 /** Ticks between checks of free space. A disk can fill at a gigabyte per second. */

@@ -5,7 +5,8 @@ import type { FailStop } from "../io/fail-stop.ts";
 import type { Writer } from "../io/writer.ts";
 import type { Failover } from "./failover.ts";
 import type { Health } from "./health.ts";
-import { encodeHeartbeat, type Liveness, type RetainedLog } from "./liveness.ts";
+import { heartbeatCodec, type RetainedLog } from "./heartbeat-payload.ts";
+import type { Liveness } from "./liveness.ts";
 
 interface HeartbeatsParts {
   readonly nodeId: NodeId;
@@ -54,7 +55,7 @@ export class Heartbeats {
     const { sinceSyncMs } = this.#parts.writer;
     const { draining } = this.#parts.failover;
     const { ailment, syncMs, cold, writeBytesPerS, roundTrips, slowness } = this.#parts.health;
-    return encodeHeartbeat({
+    return heartbeatCodec.encode({
       wallMicros: this.#parts.clock.wallMicros(),
       sinceSyncMs,
       draining,

@@ -1,106 +1,16 @@
-import {
-  addressOf,
-  type DiskCondition,
-  diskConditions,
-  encode,
-  FieldReader,
-  type GroupId,
-  type NodeId,
-  nodeOf,
-} from "#proto";
+import { addressOf, type NodeId, nodeOf } from "#proto";
 import type { Clock } from "#runtime";
 import type { Transport } from "#transport";
 import type { HostTiming } from "../config.ts";
-import { type Echo, type RoundTripFields, RoundTrips } from "./round-trips.ts";
-import type { RoundTripReport, RoundTripWindow } from "./slow-node.ts";
-
-/** A lagging follower of `group` needs the entries after `index` (R9). */
-export interface RetainedLog {
-  readonly group: GroupId;
-  readonly index: number;
-}
-
-/** The payload of a node heartbeat. */
-export interface Heartbeat extends RoundTripFields {
-  /** No receiver uses it, but release 0.10.0 cannot decode a heartbeat without it. */
-  readonly wallMicros: number;
-  /** Time since its last completed sync, ms (R8). */
-  readonly sinceSyncMs: number;
-  /** The node is giving up its leaderships and may stop at any moment, so it must get no new ones (R35). */
-  readonly draining: boolean;
-  readonly ailment?: DiskCondition | undefined;
-  /** Its recent sync latency, ms. */
-  readonly syncMs?: number | undefined;
-  /** The node is in the cold tier. */
-  readonly cold?: boolean | undefined;
-  /** The rate of writes that its store accepts, if that is limited (R102). */
-  readonly writeBytesPerS?: number | undefined;
-  /** The logs that it retains as a leader. */
-  readonly retainedLogs?: readonly RetainedLog[] | undefined;
-  /** Its recent round trips to its peers. */
-  readonly roundTrips?: RoundTripReport | undefined;
-  /** The node is much slower than its peers (R39). */
-  readonly isSlow?: boolean | undefined;
-}
-
-/** The penalty of a draining node (R35), which is higher than that of any disk condition. */
-export const maxLeaderPenalty: number = diskConditions.length + 1;
-
-/**
- * How unsuitable a node is as a leader: 0 if healthy, higher if it or its disk is slow, higher still with a
- * full disk (R39), and highest while draining. Leaderships move to nodes with a lower penalty.
- */
-export function leaderPenaltyOf(node: Pick<Heartbeat, "draining" | "ailment" | "isSlow">): number {
-  const { draining, ailment, isSlow } = node;
-  if (draining) return maxLeaderPenalty;
-  if (ailment !== undefined) return diskConditions.indexOf(ailment) + 1;
-  return isSlow === true ? 1 : 0;
-}
-
-export function encodeHeartbeat(heartbeat: Heartbeat): Uint8Array {
-  const { wallMicros, sinceSyncMs, draining, ailment = null, syncMs = null } = heartbeat;
-  const { cold = null, writeBytesPerS = null } = heartbeat;
-  const retained = heartbeat.retainedLogs?.map(({ group, index }) => [group, index]) ?? null;
-  const { sentMs = null, roundTrips, isSlow = null } = heartbeat;
-  const report = roundTrips === undefined ? null : [roundTrips.recentMs, roundTrips.historyMs];
-  const echoes = heartbeat.echoes?.map((echo) => [echo.node, echo.sentMs]) ?? null;
-  const state = [wallMicros, sinceSyncMs, draining, ailment, syncMs, cold, writeBytesPerS, retained];
-  return encode([...state, sentMs, echoes, report, isSlow]);
-}
-
-/** @throws ProtocolError */
-export function decodeHeartbeat(body: Uint8Array): Heartbeat {
-  const f = FieldReader.of(body, "heartbeat");
-  return {
-    wallMicros: f.integer(),
-    sinceSyncMs: f.number(),
-    draining: f.boolean(),
-    ailment: f.optional((r) => r.choice(diskConditions)),
-    syncMs: f.optional((r) => r.number()),
-    cold: f.optional((r) => r.boolean()),
-    writeBytesPerS: f.optional((r) => r.integer()),
-    retainedLogs: f.optional((r) => r.list(readRetainedLog)),
-    sentMs: f.optional((r) => r.number()),
-    echoes: f.optional((r) => r.list(readEcho)),
-    roundTrips: f.optional((r) => readRoundTripReport(r.any())),
-    isSlow: f.optional((r) => r.boolean()),
-  };
-}
-
-function readRoundTripReport(value: unknown): RoundTripReport {
-  const f = new FieldReader(value, "round trips");
-  return { recentMs: f.integer(), historyMs: f.integer() };
-}
-
-function readEcho(value: unknown): Echo {
-  const f = new FieldReader(value, "echo");
-  return { node: f.integer(), sentMs: f.number() };
-}
-
-function readRetainedLog(value: unknown): RetainedLog {
-  const f = new FieldReader(value, "retained log");
-  return { group: f.integer(), index: f.integer() };
-}
+import {
+  type Heartbeat,
+  leaderPenaltyOf,
+  type RetainedLog,
+  type RoundTripFields,
+  type RoundTripReport,
+} from "./heartbeat-payload.ts";
+import { RoundTrips } from "./round-trips.ts";
+import type { RoundTripWindow } from "./slow-node.ts";
 
 /**
  * A node with more groups than this tolerates a longer silence, by so much per further group. Its peers stall

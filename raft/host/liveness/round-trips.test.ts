@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { decode } from "#proto";
-import { decodeHeartbeat, encodeHeartbeat } from "./liveness.ts";
+import { heartbeatCodec } from "./heartbeat-payload.ts";
 import { echoesMax, RoundTrips } from "./round-trips.ts";
 
 it("R39: a heartbeat has few echoes among 100 nodes, and each peer gets one within a window", () => {
@@ -28,7 +28,7 @@ it("R11: the fields of round trips keep their positions in a heartbeat", () => {
   const old = { wallMicros: 1, sinceSyncMs: 2, draining: false, retainedLogs: [] };
   const roundTrips = { recentMs: 6, historyMs: 7 };
   const heartbeat = { ...old, sentMs: 3, echoes: [{ node: 4, sentMs: 5 }], roundTrips, isSlow: true };
-  const body = encodeHeartbeat(heartbeat);
+  const body = heartbeatCodec.encode(heartbeat);
   expect(decode(body)).toEqual([1, 2, false, null, null, null, null, [], 3, [[4, 5]], [6, 7], true]);
-  expect(decodeHeartbeat(body)).toEqual(heartbeat);
+  expect(heartbeatCodec.decode(body)).toEqual(heartbeat);
 });

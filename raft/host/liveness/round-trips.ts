@@ -1,17 +1,5 @@
 import type { NodeId } from "#proto";
-
-/** Returns a peer's `sentMs` to it, plus the time for which the echo waited for a heartbeat to carry it. */
-export interface Echo {
-  readonly node: NodeId;
-  readonly sentMs: number;
-}
-
-/** The fields of a heartbeat that measure round trips. */
-export interface RoundTripFields {
-  /** The sender's monotonic time. Only the sender interprets it, after it has returned in an echo. */
-  readonly sentMs?: number | undefined;
-  readonly echoes?: readonly Echo[] | undefined;
-}
+import type { Echo, RoundTripFields } from "./heartbeat-payload.ts";
 
 /** All peers receive the same heartbeat, so they take turns, and its size does not grow with their number. */
 export const echoesMax = 4;

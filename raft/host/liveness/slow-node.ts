@@ -1,20 +1,11 @@
+import type { RoundTripReport } from "./heartbeat-payload.ts";
+
 /** The latest measurement by which a node was slow (R39). Both values are 90th percentiles, in whole ms. */
 export interface Slowness {
   /** The round trip from this node to the faster half of its peers. */
   readonly roundTripMs: number;
   /** The same measure, as its peers report it for themselves. */
   readonly peersRoundTripMs: number;
-}
-
-/**
- * The round trips that a node reports for comparison. Each is that of its second slowest window, because
- * delays of the whole cluster that fall into three windows of a peer may fall into two of its own.
- */
-export interface RoundTripReport {
-  /** Among the last `recentWindows`. */
-  readonly recentMs: number;
-  /** Among the last `historyWindows`. With fewer it is the slowest, because they show fewer pauses. */
-  readonly historyMs: number;
 }
 
 /** The measurements of one window, for the peers of this node's tier. */

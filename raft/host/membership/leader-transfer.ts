@@ -5,7 +5,8 @@ import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { Failover } from "../liveness/failover.ts";
-import { type Liveness, maxLeaderPenalty } from "../liveness/liveness.ts";
+import { maxLeaderPenalty } from "../liveness/heartbeat-payload.ts";
+import type { Liveness } from "../liveness/liveness.ts";
 
 interface LeaderTransferParts {
   readonly registry: Registry;

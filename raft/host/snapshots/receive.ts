@@ -11,7 +11,7 @@ import { RateLimiter, type RateLimiterParts } from "./rate-limiter.ts";
 import { type Claims, ReceivedRows, type ReceivedRowsParts } from "./received-rows.ts";
 import { installMarkerRow } from "./rows.ts";
 import { commitNotice, entryToApplyFirst } from "./split-entries.ts";
-import { addChecksum, type BulkMessage, encodeBulk, encodeMarker, type SnapshotEnd } from "./wire.ts";
+import { addChecksum, type BulkMessage, bulkCodec, encodeMarker, type SnapshotEnd } from "./wire.ts";
 
 type Chunk = Extract<BulkMessage, { kind: "chunk" }>;
 
@@ -262,6 +262,6 @@ export class SnapshotReceiver {
   }
 
   #respond(node: NodeId, message: BulkMessage): void {
-    this.#parts.transport.send(addressOf(node), "bulk", encodeBulk(message), "urgent");
+    this.#parts.transport.send(addressOf(node), "bulk", bulkCodec.encode(message), "urgent");
   }
 }

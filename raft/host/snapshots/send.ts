@@ -11,7 +11,7 @@ import type { EntryId } from "../log/rows.ts";
 import type { HostStats } from "../options.ts";
 import { RateLimiter } from "./rate-limiter.ts";
 import { commitNotice, splitsOf } from "./split-entries.ts";
-import { addChecksum, type BulkMessage, encodeBulk, type SnapshotEnd } from "./wire.ts";
+import { addChecksum, type BulkMessage, bulkCodec, type SnapshotEnd } from "./wire.ts";
 
 /** An encoded message that has not been sent yet. */
 interface Unsent {
@@ -275,7 +275,7 @@ export class SnapshotSender {
 
   #encode(sending: Sending, page: PackedRows | undefined): Unsent {
     const body = page?.block;
-    const bytes = encodeBulk(this.#message(sending, body));
+    const bytes = bulkCodec.encode(this.#message(sending, body));
     if (body !== undefined) sending.checksum = addChecksum(sending.checksum, body);
     return { bytes, rows: page?.size ?? 0, isEnd: page === undefined };
   }

@@ -12,7 +12,7 @@ import { type HarnessOptions, type HostHarness, withLeaders } from "../testing/h
 import { SnapshotReceiver } from "./receive.ts";
 import { installMarkerRow, stagingRange } from "./rows.ts";
 import { SnapshotSender } from "./send.ts";
-import { addChecksum, type BulkMessage, decodeBulk } from "./wire.ts";
+import { addChecksum, type BulkMessage, bulkCodec } from "./wire.ts";
 
 const three = [1, 2, 3];
 const conf = { voters: three, outgoing: [], learners: [], learnersNext: [], autoLeave: false };
@@ -190,7 +190,7 @@ describe("the receiver of a stream", () => {
     const engine = openMemory(new MemoryDisk());
     const responses: BulkMessage[] = [];
     const send: Transport["send"] = (_to, _channel, body) => {
-      responses.push(decodeBulk(body));
+      responses.push(bulkCodec.decode(body));
       return "queued";
     };
     const clock = new VirtualClock();
@@ -433,7 +433,7 @@ describe("the sender of a stream", () => {
     const bodies: BulkMessage[] = [];
     const send: Transport["send"] = (_to, _channel, body) => {
       if (isFull()) return "window_full";
-      bodies.push(decodeBulk(body));
+      bodies.push(bulkCodec.decode(body));
       return "queued";
     };
     const clock = new VirtualClock();
@@ -496,7 +496,7 @@ describe("the sender of a stream", () => {
     };
     const unacknowledged: { id: string; sequence: number; atMs: number }[] = [];
     const send: Transport["send"] = (to, _channel, body) => {
-      const message = decodeBulk(body);
+      const message = bulkCodec.decode(body);
       const { id } = message;
       const atMs = clock.nowMs() + delaysMs[nodeOf(to)! - 2]!(clock.nowMs());
       if (message.kind === "chunk") unacknowledged.push({ id, sequence: message.sequence, atMs });

@@ -1,5 +1,14 @@
 import { crc32 } from "node:zlib";
-import { encode, FieldReader, type GroupId, ProtocolError, type ReplicaId } from "#proto";
+import {
+  type Codec,
+  codecOf,
+  encode,
+  type Field,
+  FieldReader,
+  type GroupId,
+  ProtocolError,
+  type TypeOf,
+} from "#proto";
 import { confProblem, type SnapshotMeta } from "#raft/core";
 import { type Family, families, type Range } from "#storage";
 import {
@@ -42,26 +51,41 @@ export interface InstallMarker extends SnapshotEnd {
   readonly ingested: readonly Range[];
 }
 
-/** Messages of the `bulk` channel. The sender chooses `id`, which includes its boot id and so is unique. */
-export type BulkMessage =
-  | {
-      readonly kind: "chunk";
-      readonly id: string;
-      readonly group: GroupId;
-      readonly from: ReplicaId;
-      readonly to: ReplicaId;
-      readonly sequence: number;
-      /** First chunk only: the snapshot's ranges, so that the receiver can reject it early (R5). */
-      readonly ranges?: readonly Range[];
-      /** First chunk only: the merged groups whose rows the snapshot may replace. */
-      readonly takenOver?: readonly GroupId[];
-      /** Encoded RowBlock, or undefined in the last message. */
-      readonly body?: Uint8Array;
-      readonly end?: SnapshotEnd;
-    }
-  | { readonly kind: "ack"; readonly id: string; readonly sequence: number }
-  | { readonly kind: "done"; readonly id: string }
-  | { readonly kind: "refused"; readonly id: string; readonly reason: string };
+const records = {
+  /** Messages of the `bulk` channel. The sender chooses `id`, which includes its boot id and so is unique. */
+  BulkMessage: {
+    tag: "kind",
+    variants: {
+      chunk: {
+        id: "string",
+        group: "uint",
+        from: "positive",
+        to: "positive",
+        sequence: "uint",
+        /** An encoded `RowBlock`. The last message has `end` instead. */
+        body: "bytes?",
+        end: "SnapshotEnd?",
+        /** First chunk only: the snapshot's ranges, so that the receiver can reject it early (R5). */
+        ranges: "Range[]?",
+        /** First chunk only: the merged groups whose rows the snapshot may replace. */
+        takenOver: "trailing positive[]?",
+      },
+      ack: { id: "string", sequence: "uint" },
+      done: { id: "string" },
+      refused: { id: "string", reason: "string" },
+    },
+  },
+} as const;
+
+type Schema = typeof records & { readonly SnapshotEnd: Field<SnapshotEnd>; readonly Range: Field<Range> };
+const schema: Schema = {
+  ...records,
+  SnapshotEnd: { write: endFields, read: (r) => readEnd(new FieldReader(r.any(), "snapshot end")) },
+  Range: { write: rangeFields, read: (r) => readRange(r.any()) },
+};
+
+export type BulkMessage = TypeOf<Schema, "BulkMessage">;
+export const bulkCodec: Codec<BulkMessage> = codecOf(schema, "BulkMessage");
 
 /**
  * Decodes the body of a chunk, which `PackedRows` encodes.
@@ -126,43 +150,4 @@ export function encodeMarker(marker: InstallMarker): Uint8Array {
 export function decodeMarker(bytes: Uint8Array): InstallMarker {
   const f = FieldReader.of(bytes, "install marker");
   return { ...readEnd(f), ingested: f.optional((r) => r.list(readRange)) ?? [] };
-}
-
-export function encodeBulk(m: BulkMessage): Uint8Array {
-  switch (m.kind) {
-    case "chunk": {
-      const end = m.end === undefined ? null : endFields(m.end);
-      const ranges = m.ranges?.map(rangeFields) ?? null;
-      const head = [m.kind, m.id, m.group, m.from, m.to, m.sequence, m.body ?? null, end, ranges];
-      return encode(m.takenOver === undefined ? head : [...head, m.takenOver]);
-    }
-    case "ack":
-      return encode([m.kind, m.id, m.sequence]);
-    case "done":
-      return encode([m.kind, m.id]);
-    case "refused":
-      return encode([m.kind, m.id, m.reason]);
-  }
-}
-
-/** @throws ProtocolError */
-export function decodeBulk(bytes: Uint8Array): BulkMessage {
-  const f = FieldReader.of(bytes, "bulk message");
-  const kind = f.choice(["chunk", "ack", "done", "refused"] as const);
-  const id = f.text();
-  if (kind === "ack") return { kind, id, sequence: f.integer() };
-  if (kind === "done") return { kind, id };
-  if (kind === "refused") return { kind, id, reason: f.text() };
-  const head = { kind, id, group: f.integer(), from: f.integer(1), to: f.integer(1), sequence: f.integer() };
-  const body = f.optional((r) => r.bytes().slice());
-  const end = f.optional((r) => readEnd(new FieldReader(r.any(), "snapshot end")));
-  const ranges = f.optional((r) => r.list(readRange));
-  const takenOver = f.optional(readGroups);
-  return {
-    ...head,
-    ...(ranges === undefined ? {} : { ranges }),
-    ...(takenOver === undefined ? {} : { takenOver }),
-    ...(body === undefined ? {} : { body }),
-    ...(end === undefined ? {} : { end }),
-  };
 }

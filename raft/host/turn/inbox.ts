@@ -9,7 +9,8 @@ import type { FailStop } from "../io/fail-stop.ts";
 import { type QuiesceFlag, readMessages } from "../io/wire.ts";
 import type { Writer } from "../io/writer.ts";
 import type { Failover } from "../liveness/failover.ts";
-import { decodeHeartbeat, type Liveness } from "../liveness/liveness.ts";
+import { heartbeatCodec } from "../liveness/heartbeat-payload.ts";
+import type { Liveness } from "../liveness/liveness.ts";
 import type { Quiescing } from "../liveness/quiescing.ts";
 import type { RemovedMembers } from "../membership/removed-members.ts";
 import type { HostStats } from "../options.ts";
@@ -17,7 +18,7 @@ import { EarlyVotes } from "../replicas/early-votes.ts";
 import type { Replicas } from "../replicas/replicas.ts";
 import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
-import { type BulkMessage, decodeBulk } from "../snapshots/wire.ts";
+import { type BulkMessage, bulkCodec } from "../snapshots/wire.ts";
 import type { Deferral } from "./deferral.ts";
 import { validateMessage } from "./validate-message.ts";
 
@@ -85,12 +86,12 @@ export class Inbox {
     transport.handle("bulk", (sender, body) => {
       const node = nodeOf(sender.address);
       if (failStop.stopped || node === undefined) return;
-      const bulk = decodeBulk(body);
+      const bulk = bulkCodec.decode(body);
       failStop.guarded(() => this.#onBulk(sender, node, bulk));
     });
     transport.onHeartbeat((sender, body) => {
       const node = nodeOf(sender.address);
-      if (node !== undefined) liveness.onHeartbeat(node, decodeHeartbeat(body));
+      if (node !== undefined) liveness.onHeartbeat(node, heartbeatCodec.decode(body));
     });
     transport.onEvent((event) => failStop.guarded(() => this.#onEvent(event)));
   }
