@@ -111,52 +111,27 @@ function applyScrubMark(shard: ShardState, check: string, at: ApplyContext): Clo
  * every node supports it (R11).
  */
 export const logCommands: readonly LogCommand[] = [
-  { tag: operationTags.put, name: "put", ...compactWrite },
-  { tag: operationTags.delete, name: "delete", ...compactWrite },
+  { tag: operationTags.put, ...compactWrite },
+  { tag: operationTags.delete, ...compactWrite },
   {
     tag: operationTags.txn,
-    name: "transaction",
     ...decodedWrite,
     writtenKeys: ({ txn }: DecodedWrite) => (txn === undefined ? [] : txnKeys(txn)),
   },
-  { tag: operationTags.step, name: "commit step", ...decodedWrite },
-  {
-    tag: operationTags.slice,
-    name: "delete slice",
-    read: decodeWrite,
-    prefetch: prefetchDeleteSlice,
-    apply: applyWrite,
-  },
-  {
-    tag: settleTag,
-    name: "settle",
-    read: decodeSettle,
-    prefetch: prefetchSettle,
-    apply: applySettle,
-  },
+  { tag: operationTags.step, ...decodedWrite },
+  { tag: operationTags.slice, read: decodeWrite, prefetch: prefetchDeleteSlice, apply: applyWrite },
+  { tag: settleTag, read: decodeSettle, prefetch: prefetchSettle, apply: applySettle },
   {
     tag: expireTag,
-    name: "expire",
     read: decodeExpire,
     prefetch: prefetchExpire,
     writtenKeys: ({ keys }: ExpireCommand) => keys.map(({ key }) => key),
     apply: applyExpire,
   },
-  {
-    tag: watermarkTag,
-    name: "expiry watermark",
-    read: decodeWatermark,
-    apply: applyWatermark,
-  },
-  {
-    tag: idempotencyLimitsTag,
-    name: "idempotency limits",
-    read: decodeIdempotencyLimits,
-    apply: applyIdempotencyLimits,
-  },
+  { tag: watermarkTag, read: decodeWatermark, apply: applyWatermark },
+  { tag: idempotencyLimitsTag, read: decodeIdempotencyLimits, apply: applyIdempotencyLimits },
   {
     tag: noopTag,
-    name: "floor",
     read: decodeNoop,
     apply: (shard, floorMicros: number | undefined) => {
       if (floorMicros !== undefined) shard.nextTimestamp(floorMicros);
@@ -165,7 +140,6 @@ export const logCommands: readonly LogCommand[] = [
   },
   {
     tag: historyLimitsTag,
-    name: "history limits",
     read: decodeHistoryLimits,
     apply: (shard, limits: HistoryLimits) => {
       if (shard.frozen === undefined) shard.versions.setLimits(limits, shard.clockMicros);
@@ -174,7 +148,6 @@ export const logCommands: readonly LogCommand[] = [
   },
   {
     tag: shortenHistoryTag,
-    name: "shorten history",
     read: decodeShortenHistory,
     writtenKeys: () => [],
     apply: (shard, sinceMicros: number) => {
@@ -184,7 +157,6 @@ export const logCommands: readonly LogCommand[] = [
   },
   {
     tag: trimVersionsTag,
-    name: "trim versions",
     read: decodeTrimVersions,
     prefetch: (shard, { slices }: TrimVersions, rows) =>
       shard.versions.prefetchTrim(rows, shard.currentDescriptor, slices),
@@ -195,33 +167,20 @@ export const logCommands: readonly LogCommand[] = [
       return { clockMicros: shard.clockMicros };
     },
   },
-  {
-    tag: purgeTag,
-    name: "purge",
-    read: decodePurge,
-    prefetch: prefetchPurge,
-    apply: applyPurge,
-  },
+  { tag: purgeTag, read: decodePurge, prefetch: prefetchPurge, apply: applyPurge },
   {
     tag: keepHistoryTag,
-    name: "keep history",
     read: decodeKeepHistory,
     apply: (shard, retention: KeepHistory, { tx }) => {
       shard.keepHistory(retention, tx);
       return { clockMicros: shard.clockMicros };
     },
   },
-  {
-    tag: cutTag,
-    name: "snapshot",
-    read: decodeCutCommand,
-    prefetch: prefetchCut,
-    apply: applyCut,
-  },
-  { tag: scrubTag, name: "scrub mark", read: decodeScrubMark, apply: applyScrubMark },
-  { tag: splitTag, name: "split", read: decodeSplit, apply: applySplit },
-  { tag: mergeTags.freeze, name: "freeze", ...mergeStep },
-  { tag: mergeTags.merge, name: "merge", ...mergeStep },
-  { tag: mergeTags.seal, name: "seal", ...mergeStep },
-  { tag: mergeTags.thaw, name: "thaw", ...mergeStep },
+  { tag: cutTag, read: decodeCutCommand, prefetch: prefetchCut, apply: applyCut },
+  { tag: scrubTag, read: decodeScrubMark, apply: applyScrubMark },
+  { tag: splitTag, read: decodeSplit, apply: applySplit },
+  { tag: mergeTags.freeze, ...mergeStep },
+  { tag: mergeTags.merge, ...mergeStep },
+  { tag: mergeTags.seal, ...mergeStep },
+  { tag: mergeTags.thaw, ...mergeStep },
 ];

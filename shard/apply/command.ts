@@ -9,7 +9,6 @@ import type { ShardState } from "./shard-state.ts";
 export interface LogCommand<Content = unknown> {
   /** The leading tag (`commandTag`). Tags are permanent: a new format or meaning needs a new one. */
   readonly tag: number;
-  readonly name: string;
   /** @throws ProtocolError */
   read(bytes: Uint8Array): Content;
   /** Reads the rows that `apply` would read, and changes nothing (R101). */

@@ -10,6 +10,7 @@ import {
   encodeDumpPageRequest,
   encodeTxn,
   encodeWatermark,
+  expireTag,
   type GroupId,
   type KvCommand,
   type MergeStep,
@@ -58,7 +59,7 @@ const massKeys = Array.from({ length: 300 }, (_, i) => `k${String(i).padStart(3,
 /** Deletion that does not keep up, whatever the number of keys: `expire` is void for the first `stallMs`. */
 function stalledFor(stallMs: number, zeroMicros: () => number): readonly LogCommand[] {
   return logCommands.map((command) =>
-    command.name !== "expire"
+    command.tag !== expireTag
       ? command
       : {
           ...command,
@@ -190,7 +191,7 @@ describe("R26: while deletion lags", () => {
 
   it("conditions, increments and touches find the key absent, and watchers receive its expiry first", () => {
     const s = new Backlog();
-    const watch = { shard: 1, version: 1, keyspace: testKeyspace, start: bytes("l"), end: noBytes };
+    const watch = { shard: 1, log: 1, version: 1, keyspace: testKeyspace, start: bytes("l"), end: noBytes };
     const changes = (after?: { revision: number }) =>
       s.await<ChangesResult>((done) =>
         caller.changes(

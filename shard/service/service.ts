@@ -3,8 +3,12 @@ import {
   cutMethod,
   defaultSettings,
   dumpMethods,
+  encodeExpire,
+  encodeNoop,
   encodeScrubMark,
+  encodeSettle,
   encodeShortenHistory,
+  encodeWatermark,
   type GroupId,
   type IdempotencyReport,
   initialIdempotencyLimits,
@@ -24,7 +28,7 @@ import {
 import type { GroupHost, StateMachine, StateMachineFactory } from "#raft/host";
 import { whenFetched } from "#storage";
 import type { Rpc } from "#transport";
-import type { ClockResult } from "../apply/command.ts";
+import type { ClockResult, ExpireApplied } from "../apply/command.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { ExpiryLog } from "../expiry/led-shard.ts";
 import { OverdueReads } from "../expiry/overdue-reads.ts";
@@ -60,18 +64,14 @@ import {
   type ShardReport,
 } from "./replicas/local-shards.ts";
 import {
-  expireProposal,
-  floorProposal,
   type MergeOutcome,
   mergeProposal,
-  noopProposal,
   type Proposal,
   Proposer,
+  plainProposal,
   type SplitOutcome,
-  settleProposal,
   splitProposal,
   type Undecided,
-  watermarkProposal,
 } from "./replicas/proposer.ts";
 import { DiskGuard } from "./writes/disk-guard.ts";
 import { PurgeHandler } from "./writes/purge-handler.ts";
@@ -131,9 +131,13 @@ export class ShardService implements StateMachineFactory {
       expire: (group, command, done) => {
         const machine = this.machineOf(group);
         if (machine !== undefined && this.#diskGuard?.admitExpiry(machine) === false) done(undefined);
-        else this.#proposeExpiry(group, expireProposal(command), done);
+        else
+          this.#proposeExpiry<ExpireApplied>(group, encodeExpire(command), (applied) =>
+            done(applied?.expired),
+          );
       },
-      watermark: (group, command, done) => this.#proposeExpiry(group, watermarkProposal(command), done),
+      watermark: (group, command, done) =>
+        this.#proposeExpiry(group, encodeWatermark(command), (applied) => done(applied?.clockMicros)),
     };
     this.#expiry = new ExpirySweeper(engine, clock, expiryLog, upcomingBytes(engine.caches));
     const events: ShardEvents = {
@@ -157,9 +161,7 @@ export class ShardService implements StateMachineFactory {
       shards: this.#shards,
       clock,
       propose: (group, command, done) =>
-        this.#proposeMaintenance(group, { ...noopProposal, encode: () => command }, (clockMicros) =>
-          done(clockMicros !== undefined),
-        ),
+        this.#proposeMaintenance(group, command, (applied) => done(applied !== undefined)),
     };
     this.#changeLogCleaner = new ChangeLogCleaner(maintenance);
     this.#cutCleaner = new CutCleaner(maintenance, options.origin);
@@ -168,10 +170,7 @@ export class ShardService implements StateMachineFactory {
     this.locking = new Locking(
       engine,
       clock,
-      (group, command, done) =>
-        this.#proposeMaintenance(group, settleProposal(command), (clockMicros) =>
-          done(clockMicros !== undefined),
-        ),
+      (group, command, done) => maintenance.propose(group, encodeSettle(command), done),
       (machine) => this.#shards.isOpen(machine),
     );
   }
@@ -179,7 +178,7 @@ export class ShardService implements StateMachineFactory {
   /** Registers the handlers. The constructor cannot, because the host needs this object as its factory. */
   start(host: GroupHost): void {
     const { rpc, engine, clock, clusterVersion } = this.#options;
-    const proposer = new Proposer(host, this.#shards, clusterVersion, this.#options.barrier);
+    const proposer = new Proposer(host, this.#shards, this.#options.barrier);
     this.#proposer = proposer;
     this.#diskGuard = new DiskGuard(host, engine, clock);
     const gate: WriteGate = {
@@ -201,7 +200,7 @@ export class ShardService implements StateMachineFactory {
     this.#throttles = [readThrottle, versionThrottle, scanThrottle];
     const overdue = new OverdueReads(clock, this.#expiry);
     this.pastReads = new PastReads(host, this.#shards, clock, (group, floorMicros, done) =>
-      this.#proposeMaintenance(group, floorProposal(floorMicros), done),
+      this.#proposeMaintenance(group, encodeNoop(floorMicros), (applied) => done(applied?.clockMicros)),
     );
     const delays = { clock, overdue, locks: this.locking.reads, past: this.pastReads };
     const versions = new VersionsHandler(host, engine, this.#shards, versionThrottle, delays);
@@ -225,14 +224,17 @@ export class ShardService implements StateMachineFactory {
       locks: this.locking.writes,
       pauses: this.pauses,
       settings: () => this.#settings.snapshots ?? snapshotSettingsOf(defaultSettings),
-      propose: (group, proposal, done) => this.#proposeMaintenance(group, proposal, done),
+      propose: this.#proposeMaintenance,
       origin: this.#options.origin,
       beforeHold: gate.beforeWrite,
     });
-    const isStandby = (): boolean => gate.routes?.isStandby === true;
-    const purges = new PurgeHandler(this.#shards, host, this.locking.reads, isStandby, (...proposal) =>
-      this.#proposeMaintenance(...proposal),
-    );
+    const purges = new PurgeHandler({
+      shards: this.#shards,
+      host,
+      locks: this.locking.reads,
+      gate,
+      propose: this.#proposeMaintenance,
+    });
     rpc.receive(purgeMethod, (...request) => purges.handle(...request));
     rpc.receive(cutMethod, (...request) => cuts.handle(...request));
     rpc.receive(kvMethods.write, (...request) => writes.handle(...request));
@@ -385,16 +387,12 @@ export class ShardService implements StateMachineFactory {
 
   /** Proposes the mark of a check in a shard that this node leads (R106). `done` runs on failure too. */
   markScrub(group: GroupId, check: string, done: () => void): void {
-    this.#proposeMaintenance(group, { ...noopProposal, encode: () => encodeScrubMark(check) }, done);
+    this.#proposeMaintenance(group, encodeScrubMark(check), done);
   }
 
   /** Raises the start of the window in a shard that this node leads (R119). `done` runs on failure too. */
   shortenHistory(group: GroupId, sinceMicros: number, done: () => void): void {
-    this.#proposeMaintenance(
-      group,
-      { ...noopProposal, encode: () => encodeShortenHistory(sinceMicros) },
-      done,
-    );
+    this.#proposeMaintenance(group, encodeShortenHistory(sinceMicros), done);
   }
 
   /** Proposes a command that is void while the shard has parts (R53). New prepares cannot starve it. */
@@ -405,33 +403,34 @@ export class ShardService implements StateMachineFactory {
   ): void {
     const shard = this.#shards.get(group);
     const propose = (): void => this.#propose(group, proposal, done);
-    if (shard?.machine.leadership.isLeader !== true || proposal.resultIfVoid(shard) !== undefined) propose();
+    if (shard?.machine.leadership.isLeader !== true || proposal.resultIfVoid?.(shard) !== undefined)
+      propose();
     else this.locking.writes.drain(shard.machine, propose);
   }
 
   /** Expiry changes data, so it waits for the end of a pause as writes do. */
-  #proposeExpiry(
+  #proposeExpiry<Applied extends ClockResult>(
     group: GroupId,
-    proposal: Proposal<number>,
-    done: (result: number | undefined) => void,
+    command: Uint8Array,
+    done: (applied: Applied | undefined) => void,
   ): void {
     const paused = this.pauses.queueOf(group);
-    if (paused === undefined) this.#proposeMaintenance(group, proposal, done);
-    else paused.push(() => this.#proposeMaintenance(group, proposal, done));
+    if (paused === undefined) this.#proposeMaintenance(group, command, done);
+    else paused.push(() => this.#proposeMaintenance(group, command, done));
   }
 
   /** Proposes a maintenance command. `done` receives undefined if it may not have been applied. */
-  #proposeMaintenance<Result extends number | ClockResult>(
+  readonly #proposeMaintenance = <Applied extends ClockResult>(
     group: GroupId,
-    proposal: Proposal<Result>,
-    done: (result: Result | undefined) => void,
-  ): void {
+    command: Uint8Array,
+    done: (applied: Applied | undefined) => void,
+  ): void => {
     const descriptor = this.#shards.get(group)?.descriptor;
     if (descriptor === undefined || this.#closedReason(descriptor) !== undefined) return done(undefined);
-    this.#propose(group, proposal, (outcome) =>
-      done(typeof outcome === "object" && "kind" in outcome ? undefined : outcome),
+    this.#propose(group, plainProposal<Applied>(command), (outcome) =>
+      done("clockMicros" in outcome ? outcome : undefined),
     );
-  }
+  };
 
   #propose<Result>(
     group: GroupId,

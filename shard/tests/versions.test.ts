@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import type { GroupId, NodeId, SplitCommand } from "#proto";
+import { type GroupId, type NodeId, type SplitCommand, splitTag } from "#proto";
 import type { LogCommand } from "../apply/command.ts";
 import { logCommands } from "../apply/command-table.ts";
 import type { SplitOutcome } from "../service/replicas/proposer.ts";
@@ -9,7 +9,7 @@ const none = new Uint8Array(0);
 const shard: GroupId = 1;
 
 /** The command table of a build without splits. */
-const older = logCommands.filter(({ name }) => name !== "split");
+const older = logCommands.filter(({ tag }) => tag !== splitTag);
 
 /** Three nodes. The third runs the older build until it restarts. */
 class Upgrade {

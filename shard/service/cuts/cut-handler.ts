@@ -9,6 +9,7 @@ import {
   type CutResult,
   decodeCutRequest,
   encodeCutCommand,
+  encodeNoop,
   type GroupId,
   inRange,
   type ReadRejection,
@@ -16,13 +17,12 @@ import {
   type ShardDescriptor,
 } from "#proto";
 import type { Responder } from "#transport";
-import type { ClockResult } from "../../apply/command.ts";
 import type { CutApplied } from "../../apply/cut.ts";
 import type { ShardStateMachine } from "../../apply/state-machine.ts";
 import type { WriteWaits } from "../../locking/write-waits.ts";
 import type { LocalShards } from "../replicas/local-shards.ts";
 import { notLeader } from "../replicas/not-leader.ts";
-import { noopProposal, type Proposal } from "../replicas/proposer.ts";
+import type { ProposeMaintenance } from "../replicas/proposer.ts";
 import { type CutOrigin, limitOf, placesOf } from "./cut-places.ts";
 import type { WritePauses } from "./write-pauses.ts";
 
@@ -45,12 +45,7 @@ export interface CutHandlerOptions {
   readonly pauses: WritePauses;
   readonly settings: () => SnapshotSettings;
   readonly origin: CutOrigin | undefined;
-  /** Proposes a command. `done` receives undefined if it may not have been applied. */
-  readonly propose: <Result extends number | ClockResult>(
-    group: GroupId,
-    proposal: Proposal<Result>,
-    done: (result: Result | undefined) => void,
-  ) => void;
+  readonly propose: ProposeMaintenance;
   /** Proposes what must precede a hold in the log, so that the cut contains no overdue key (R26). */
   readonly beforeHold: (group: GroupId) => void;
 }
@@ -66,14 +61,6 @@ interface PendingStep {
   readonly machine: ShardStateMachine;
   readonly responder: Responder;
   readonly number: number;
-}
-
-export function cutProposal(command: CutCommand): Proposal<CutApplied> {
-  return {
-    resultIfVoid: () => undefined,
-    encode: () => encodeCutCommand(command),
-    resultOf: (applied) => applied as CutApplied,
-  };
 }
 
 /** Opens, renews, lists and closes snapshots for routers. Its entries bypass admission control (R56). */
@@ -151,8 +138,8 @@ export class CutHandler {
     const onKeptOut = (): void => pauses.recordDelay(machine.group);
     const admitPrepares = locks.exclude(machine, onKeptOut, () =>
       // The entry wakes a quiesced group, which would otherwise prolong the pause.
-      propose(machine.group, noopProposal, (clockMicros) => {
-        if (clockMicros === undefined) reject(pending, redirectFrom(machine));
+      propose(machine.group, encodeNoop(), (applied) => {
+        if (applied === undefined) reject(pending, redirectFrom(machine));
         else respond(pending, { kind: "done" });
       }),
     );
@@ -173,7 +160,7 @@ export class CutHandler {
 
   #apply(pending: PendingStep, command: CutCommand): void {
     const { machine, request } = pending;
-    this.#options.propose(request.shard, cutProposal(command), (applied) => {
+    this.#options.propose<CutApplied>(request.shard, encodeCutCommand(command), (applied) => {
       if (applied === undefined) return reject(pending, redirectFrom(machine));
       const { cut, shard } = applied;
       if (cut === undefined) return reject(pending, { kind: "epoch_mismatch", current: [shard] });

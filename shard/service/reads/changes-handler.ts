@@ -4,6 +4,8 @@ import {
   type ChangesResult,
   decodeChangesRequest,
   encodeChangesResult,
+  encodeKeepHistory,
+  encodeNoop,
   type GroupId,
   type KeepHistory,
   type NodeId,
@@ -17,7 +19,7 @@ import { isExtensionDue, waitMsMax } from "../../change-log/retention.ts";
 import { LongPolls, type Waiter } from "../../changes/long-polls.ts";
 import { lagging, readAdopted, readChanges, resolvePosition } from "../../changes/reader.ts";
 import type { LocalShards, ReadyShard } from "../replicas/local-shards.ts";
-import { floorProposal, type Proposer, retentionProposal, type Undecided } from "../replicas/proposer.ts";
+import { type Proposer, plainProposal, type Undecided } from "../replicas/proposer.ts";
 
 /** The timeout of ReadIndex. The caller has its own deadline. */
 const readTimeoutMs = 2_000;
@@ -163,8 +165,8 @@ export class ChangesHandler {
     if (!isDue && !needsNoop) return this.#check(poll);
     if (!machine.leadership.isLeader) return respond(poll, redirectToLeader(shard));
     if (isDue) return this.#extend(poll, wanted);
-    this.#proposer.propose(group, floorProposal(floorMicros), (outcome) => {
-      if (typeof outcome === "number") this.#check(poll);
+    this.#proposer.propose(group, plainProposal(encodeNoop(floorMicros)), (outcome) => {
+      if ("clockMicros" in outcome) this.#check(poll);
       else respond(poll, notApplied(outcome));
     });
   }
@@ -180,9 +182,9 @@ export class ChangesHandler {
     }
     const waiters: Poll[] = [];
     this.#extending.set(group, waiters);
-    this.#proposer.propose(group, retentionProposal(wanted), (outcome) => {
+    this.#proposer.propose(group, plainProposal(encodeKeepHistory(wanted)), (outcome) => {
       this.#extending.delete(group);
-      if (typeof outcome !== "number") {
+      if ("kind" in outcome) {
         for (const failed of [poll, ...waiters]) respond(failed, notApplied(outcome));
         return;
       }

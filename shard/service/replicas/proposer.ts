@@ -1,23 +1,7 @@
-import {
-  type ExpireCommand,
-  encodeExpire,
-  encodeKeepHistory,
-  encodeMergeStep,
-  encodeNoop,
-  encodeSettle,
-  encodeSplit,
-  encodeWatermark,
-  type GroupId,
-  type KeepHistory,
-  type MergeStep,
-  type SettleCommand,
-  type SplitCommand,
-  type WatermarkCommand,
-} from "#proto";
+import { encodeMergeStep, encodeSplit, type GroupId, type MergeStep, type SplitCommand } from "#proto";
 import type { GroupHost, ProposeOutcome } from "#raft/host";
 import type {
   ClockResult,
-  ExpireApplied,
   MergeApplied,
   MergeResult,
   SplitApplied,
@@ -35,88 +19,57 @@ export type MergeOutcome = MergeResult | Undecided;
 
 /** A log command that the node proposes itself, not on behalf of a router. */
 export interface Proposal<Result> {
+  readonly command: Uint8Array;
   /** Returns the result if the command is already known to be void. */
-  readonly resultIfVoid: (shard: ReadyShard) => Result | undefined;
-  readonly encode: (clusterVersion: number) => Uint8Array;
+  readonly resultIfVoid?: (shard: ReadyShard) => Result | undefined;
   /** Extracts the result from the return value of `apply`. */
   readonly resultOf: (applied: unknown) => Result;
 }
 
 export function splitProposal(request: SplitCommand): Proposal<SplitResult> {
   return {
+    command: encodeSplit(request),
     resultIfVoid: ({ descriptor }) => {
       const reason = validateSplit(request, descriptor);
       return reason === undefined ? undefined : { kind: "void", reason, current: descriptor };
     },
-    encode: () => encodeSplit(request),
     resultOf: (applied) => (applied as SplitApplied).split,
   };
 }
 
 export function mergeProposal(step: MergeStep): Proposal<MergeResult> {
   return {
+    command: encodeMergeStep(step),
     resultIfVoid: ({ descriptor, machine }) => {
       const reason = validateMergeStep(step, descriptor, machine.frozen);
       return reason === undefined ? undefined : { kind: "void", reason };
     },
-    encode: () => encodeMergeStep(step),
     resultOf: (applied) => (applied as MergeApplied).merge,
   };
 }
 
-/** Advances an idle shard's clock (R24). The result is the clock. */
-export const noopProposal: Proposal<number> = {
-  resultIfVoid: () => undefined,
-  encode: () => encodeNoop(),
-  resultOf: (applied) => (applied as ClockResult).clockMicros,
-};
-
-/** A no-op that also raises the clock to `floorMicros`, if that is given (R76). */
-export function floorProposal(floorMicros: number | undefined): Proposal<number> {
-  return { ...noopProposal, encode: () => encodeNoop(floorMicros) };
+/** A command that needs no validation. Its result is what `apply` returns for it. */
+export function plainProposal<Applied extends ClockResult>(command: Uint8Array): Proposal<Applied> {
+  return { command, resultOf: (applied) => applied as Applied };
 }
 
-/** Deletes expired keys (R26). The result is their number. */
-export function expireProposal(command: ExpireCommand): Proposal<number> {
-  return {
-    resultIfVoid: () => undefined,
-    encode: () => encodeExpire(command),
-    resultOf: (applied) => (applied as ExpireApplied).expired,
-  };
-}
-
-/** Moves a shard's expiry watermark (R26). The result is the shard's clock. */
-export function watermarkProposal(command: WatermarkCommand): Proposal<number> {
-  return { ...noopProposal, encode: () => encodeWatermark(command) };
-}
-
-/** Finishes a part or deletes a commit record for their coordinator. The result is the shard's clock. */
-export function settleProposal(command: SettleCommand): Proposal<number> {
-  return { ...noopProposal, encode: () => encodeSettle(command) };
-}
-
-/** Starts or extends the change log. The result is the shard's clock. */
-export function retentionProposal(retention: KeepHistory): Proposal<number> {
-  return { ...noopProposal, encode: () => encodeKeepHistory(retention) };
-}
+/** Proposes a command in a shard led here. `done` receives undefined if it may not have been applied. */
+export type ProposeMaintenance = <Applied extends ClockResult>(
+  group: GroupId,
+  command: Uint8Array,
+  done: (applied: Applied | undefined) => void,
+) => void;
 
 /** Validates and proposes internal commands on the leader (R12). */
 export class Proposer {
   readonly #host: GroupHost;
   readonly #shards: LocalShards;
-  readonly #clusterVersion: () => number;
   readonly #barrier: () => string | undefined;
 
-  constructor(
-    host: GroupHost,
-    shards: LocalShards,
-    clusterVersion: () => number,
-    barrier: () => string | undefined = () => undefined,
-  ) {
+  constructor(host: GroupHost, shards: LocalShards, barrier: () => string | undefined = () => undefined) {
     this.#barrier = barrier;
     this.#host = host;
     this.#shards = shards;
-    this.#clusterVersion = clusterVersion;
   }
 
   propose<Result>(
@@ -130,10 +83,9 @@ export class Proposer {
     if (!shard.machine.leadership.isLeader) return reject("this node is not the shard's leader");
     const barrier = this.#barrier();
     if (barrier !== undefined) return reject(barrier);
-    const voidResult = proposal.resultIfVoid(shard);
+    const voidResult = proposal.resultIfVoid?.(shard);
     if (voidResult !== undefined) return done(voidResult);
-    const command = proposal.encode(this.#clusterVersion());
-    this.#host.propose(group, command, (outcome) =>
+    this.#host.propose(group, proposal.command, (outcome) =>
       done(outcome.kind === "applied" ? proposal.resultOf(outcome.result) : undecided(outcome)),
     );
   }

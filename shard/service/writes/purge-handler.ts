@@ -3,7 +3,6 @@ import {
   appendReadRejection,
   decodePurgeRequest,
   encodePurge,
-  type GroupId,
   hasFeature,
   type PurgeRequest,
   type ReadRejection,
@@ -17,64 +16,42 @@ import { blockerOfRead, type ReadWaits } from "../../locking/read-waits.ts";
 import { rangeFootprint } from "../../transactions/footprint.ts";
 import type { LocalShards } from "../replicas/local-shards.ts";
 import { notLeader } from "../replicas/not-leader.ts";
-import type { Proposal } from "../replicas/proposer.ts";
+import type { ProposeMaintenance } from "../replicas/proposer.ts";
+import type { WriteGate } from "./write-handler.ts";
 
-/** `done` receives undefined if the command may not have been applied. */
-type Propose = (
-  group: GroupId,
-  proposal: Proposal<PurgeApplied>,
-  done: (applied: PurgeApplied | undefined) => void,
-) => void;
+interface PurgeHandlerOptions {
+  readonly shards: LocalShards;
+  readonly host: GroupHost;
+  readonly locks: ReadWaits;
+  readonly gate: Pick<WriteGate, "routes" | "clusterVersion">;
+  readonly propose: ProposeMaintenance;
+}
 
 /** How long a slice waits for its shard's state, and then for locks. The router then sends it again. */
 const waitMsMax = 900;
 
 /** Proposes the slices of routers' purges. They free space, so they pass on a full disk (R36). */
 export class PurgeHandler {
-  readonly #shards: LocalShards;
-  readonly #host: GroupHost;
-  readonly #locks: ReadWaits;
-  readonly #isStandby: () => boolean;
-  readonly #propose: Propose;
+  readonly #options: PurgeHandlerOptions;
 
-  constructor(
-    shards: LocalShards,
-    host: GroupHost,
-    locks: ReadWaits,
-    isStandby: () => boolean,
-    propose: Propose,
-  ) {
-    this.#isStandby = isStandby;
-    this.#host = host;
-    this.#locks = locks;
-    this.#shards = shards;
-    this.#propose = propose;
+  constructor(options: PurgeHandlerOptions) {
+    this.#options = options;
   }
 
   /** @throws ProtocolError if the request does not decode; no response is sent */
   handle(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
+    const { shards, host, gate } = this.#options;
     const request = decodePurgeRequest(message.subarray(start, end));
     const { shard: group, version, keyspace, span } = request;
-    const machine = this.#shards.get(group)?.machine;
+    const machine = shards.get(group)?.machine;
     const reject = (result: ReadRejection): void =>
       responder.respond(number, { clockMicros: machine?.clockMicros ?? 0, result }, appendReadRejection);
-    if (machine === undefined) return reject(this.#shards.redirect(version, keyspace, span.start));
+    if (machine === undefined) return reject(shards.redirect(version, keyspace, span.start));
     const redirect = (): void =>
       reject(notLeader(machine.leadership.isLeader ? undefined : machine.leadership.leaderNode));
     if (!machine.leadership.isLeader) return redirect();
     const current = machine.mismatch(version, keyspace, span.start);
     if (current !== undefined) return reject({ kind: "epoch_mismatch", current });
-    const proposal: Proposal<PurgeApplied> = {
-      resultIfVoid: () => undefined,
-      encode: (version) =>
-        encodePurge({
-          ...request,
-          erasesCopies: true,
-          erasesResults: hasFeature(version, "lastingKeys"),
-          untilMicros: hasFeature(version, "boundedPurges") ? request.untilMicros : undefined,
-        }),
-      resultOf: (applied) => applied as PurgeApplied,
-    };
     const onApplied = (applied: PurgeApplied | undefined): void => {
       if (applied === undefined) return redirect();
       const { clockMicros, purged } = applied;
@@ -83,11 +60,11 @@ export class PurgeHandler {
     };
     // Checked after every wait (R82). Reads have no rejection for a standby, and this one ends the purge.
     const propose = (): void => {
-      if (this.#isStandby()) reject({ kind: "too_busy", detail: standbyText });
-      else this.#propose(group, proposal, onApplied);
+      if (gate.routes?.isStandby === true) reject({ kind: "too_busy", detail: standbyText });
+      else this.#options.propose(group, commandOf(request, gate.clusterVersion()), onApplied);
     };
     // A new leader may have yet to apply the prepare of an acknowledged transaction.
-    this.#host.read(group, { lease: false, timeoutMs: waitMsMax }, ({ kind }) => {
+    host.read(group, { lease: false, timeoutMs: waitMsMax }, ({ kind }) => {
       if (kind === "refused") return redirect();
       this.#afterParts(machine, request, reject, propose);
     });
@@ -104,6 +81,15 @@ export class PurgeHandler {
     const part = blockerOfRead(machine, footprint);
     if (part === undefined) return resume();
     const waiting = { machine, footprint, reserves: undefined, earlier: undefined, timeoutMs: waitMsMax };
-    this.#locks.wait({ ...waiting, resume, reject }, part);
+    this.#options.locks.wait({ ...waiting, resume, reject }, part);
   }
+}
+
+function commandOf(request: PurgeRequest, clusterVersion: number): Uint8Array {
+  return encodePurge({
+    ...request,
+    erasesCopies: true,
+    erasesResults: hasFeature(clusterVersion, "lastingKeys"),
+    untilMicros: hasFeature(clusterVersion, "boundedPurges") ? request.untilMicros : undefined,
+  });
 }
