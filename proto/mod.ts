@@ -162,7 +162,6 @@ export {
   decodeCommand,
   decodeWrite,
   encodeCommand,
-  hasAttribution,
   hasClientIdentity,
   isCompact,
   isPut,
@@ -319,6 +318,7 @@ export {
   type PurgeCommand,
   type PurgeSlice,
   purgeFields,
+  purgeSelects,
   purgeTag,
   readPurge,
 } from "./log/purge.ts";
@@ -719,7 +719,6 @@ export {
   accessLevels,
   isTokenName,
   parseTokenLines,
-  tokenComment,
   tokenNameRule,
   whyNotRestrictable,
 } from "./token-file.ts";

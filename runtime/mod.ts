@@ -15,6 +15,7 @@ export { jittered } from "./jitter.ts";
 export { type Logger, silentLogger } from "./logger.ts";
 export { addCount, setNewest } from "./maps.ts";
 export { Pace } from "./pace.ts";
+export { partitionPoint } from "./partition-point.ts";
 export { plural } from "./plural.ts";
 export { pushed } from "./pushed.ts";
 export { cryptoRandom, type Random, seededRandom } from "./random.ts";

@@ -1,4 +1,5 @@
 import { encode, FieldReader } from "../codec/msgpack.ts";
+import { inRange, slotBytes } from "../keys/keys.ts";
 import type { KeyRange } from "../keys/ranges.ts";
 import { readTimeMicros } from "./provenance.ts";
 
@@ -25,6 +26,12 @@ export interface PurgeCommand extends PurgeSlice {
   readonly erasesCopies?: boolean;
   /** With `erasesCopies`: no retry is replayed the values either (R120). Needs `gates.lastingKeys`. */
   readonly erasesResults?: boolean;
+}
+
+/** Whether an encoded key is one of the purged ones. */
+export function purgeSelects({ span, inSlots }: Purge, key: Uint8Array): boolean {
+  if (!inRange(key, span.start, span.end)) return false;
+  return inSlots === undefined || inRange(key.subarray(slotBytes), inSlots.start, inSlots.end);
 }
 
 export function purgeFields({ span, inSlots }: Purge): readonly unknown[] {

@@ -1,8 +1,7 @@
 import {
   type Branch,
   type BranchTrial,
-  type CountedRange,
-  compareBytes,
+  containsRange,
   type Provenance,
   type Receipt,
   type TxnOp,
@@ -71,7 +70,10 @@ export class PartEvaluator {
   get isHeld(): boolean {
     const { txn, ranges } = this.#part;
     const holdsKey = (key: Uint8Array): boolean => this.#shard.holds(this.#keyspace, key);
-    return txnKeys(txn).every(holdsKey) && ranges.every((range) => this.#holdsRange(range));
+    return (
+      txnKeys(txn).every(holdsKey) &&
+      ranges.every((range) => containsRange(this.#shard.currentDescriptor, range))
+    );
   }
 
   /** The earliest end of a TTL among the part's keys, in ms since 1970. */
@@ -136,12 +138,6 @@ export class PartEvaluator {
 
   #isBestEffort(branch: Branch): boolean {
     return branch === "then" && this.#part.txn.mode === "best_effort";
-  }
-
-  #holdsRange(range: CountedRange): boolean {
-    const { start, end } = this.#shard.currentDescriptor;
-    if (compareBytes(range.start, start) < 0) return false;
-    return end.length === 0 || (range.end.length > 0 && compareBytes(range.end, end) <= 0);
   }
 
   #evaluator(origin?: Origin): TxnEvaluator {

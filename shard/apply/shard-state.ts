@@ -4,7 +4,6 @@ import {
   type GroupId,
   inRange,
   type KeepHistory,
-  type LeaseId,
   type ShardDescriptor,
 } from "#proto";
 import { invariant } from "#runtime";
@@ -30,6 +29,7 @@ import {
   stateParts,
   stateRow,
 } from "../store/state-rows.ts";
+import type { TtlObserver } from "../store/write-set.ts";
 import { TransactionState } from "../transactions/transaction-state.ts";
 import { VersionTable } from "../versions/version-table.ts";
 import { CutTable } from "./cut-table.ts";
@@ -42,22 +42,6 @@ const pruneEveryMicros = 2 ** 26;
 
 /** Finds the local shard that holds a key, so that a rejection can name it. */
 export type Locate = (keyspace: number, key: Uint8Array) => ShardDescriptor | undefined;
-
-/** Receives TTL events while entries are applied (R26). */
-export interface TtlObserver {
-  /** A key's TTL now ends at `expiresMs`, wall clock in ms since 1970. */
-  ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void;
-  /** A key was deleted or has expired. If it is a lease's row, the lease has ended (R62). */
-  keyRemoved?(group: GroupId, key: Uint8Array, by: "delete" | "expire"): void;
-  /** A key was written or deleted. `lease` is the one that it names afterwards. */
-  keyWritten?(group: GroupId, keyspace: number, key: Uint8Array, lease: LeaseId | undefined): void;
-  /** A key's lease has ended, and is about to remove it. */
-  keyEvicted?(keyspace: number, key: Uint8Array): void;
-  /** A merge has added keys, which may have TTLs. */
-  keysMerged(group: GroupId): void;
-  /** The watermark may hide rows that are still to be deleted. */
-  watermarkRaised(group: GroupId): void;
-}
 
 /**
  * A shard's replicated state, apart from user rows. Only log entries change it, identically on every replica

@@ -19,12 +19,13 @@ import { NeededRows } from "../store/needed-rows.ts";
 import { ownedRanges } from "../store/owned-rows.ts";
 import { hashRows } from "../store/ranges.ts";
 import { estimateSize, estimateTotals, type StoredSize } from "../store/stored-sizes.ts";
+import type { TtlObserver } from "../store/write-set.ts";
 import type { ApplyContext, CommandResult, LogCommand } from "./command.ts";
 import { logCommands } from "./command-table.ts";
 import { decodeEntry, encodeEntry } from "./entry.ts";
 import { withConfiguration } from "./membership.ts";
 import { hasRecord } from "./once.ts";
-import { type Locate, ShardState, type TtlObserver } from "./shard-state.ts";
+import { type Locate, ShardState } from "./shard-state.ts";
 
 const formerNodesMax = 16;
 const noChildren: readonly ChildInit[] = [];
@@ -84,7 +85,7 @@ export interface ShardMachineOptions {
 export interface Leadership {
   readonly isLeader: boolean;
   readonly term: number;
-  readonly leaderNode?: NodeId;
+  readonly leaderNode?: NodeId | undefined;
 }
 
 /**
@@ -297,11 +298,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
 
   leadershipChanged(view: GroupView): void {
     const { role, term, leaderNode } = view;
-    this.#leadership = {
-      isLeader: role === "leader",
-      term,
-      ...(leaderNode === undefined ? {} : { leaderNode }),
-    };
+    this.#leadership = { isLeader: role === "leader", term, leaderNode };
     this.#observer?.leadershipChanged(this, view);
   }
 

@@ -8,17 +8,17 @@ import {
   encode,
   FieldReader,
   type GroupId,
-  inRange,
   type KeyRange,
   latin1Of,
   noBytes,
   type Purge,
   purgeFields,
+  purgeSelects,
   rangesOverlap,
   readPurge,
   slotBytes,
 } from "#proto";
-import { invariant } from "#runtime";
+import { invariant, partitionPoint } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
 import { changesOfChunk, noteAt, purgeRows } from "../store/change-log.ts";
 import { Chunks } from "./chunks.ts";
@@ -97,13 +97,8 @@ function indexOf(purges: readonly Purged[]): Indexed[] {
 
 /** Whether `test` accepts one of the purges whose range may hold `key`. */
 function someAt(index: readonly Indexed[], key: string, test: (purged: Purged) => boolean): boolean {
-  let low = 0;
-  for (let high = index.length; low < high; ) {
-    const middle = (low + high) >> 1;
-    if ((index[middle] as Indexed).start <= key) low = middle + 1;
-    else high = middle;
-  }
-  for (let at = low - 1; at >= 0 && (index[at] as Indexed).reach > key; at--)
+  const started = partitionPoint(index, ({ start }) => start <= key);
+  for (let at = started - 1; at >= 0 && (index[at] as Indexed).reach > key; at--)
     if (test((index[at] as Indexed).purged)) return true;
   return false;
 }
@@ -129,10 +124,8 @@ export class PurgeSet {
   hides({ key, revision, keptRevision = revision }: Change): boolean {
     if (this.#purges.length === 0) return false;
     const userKey = key.subarray(slotBytes);
-    const selects = ({ span, inSlots, beforeRevision }: Purged): boolean =>
-      keptRevision < beforeRevision &&
-      inRange(key, span.start, span.end) &&
-      (inSlots === undefined || inRange(userKey, inSlots.start, inSlots.end));
+    const selects = (purged: Purged): boolean =>
+      keptRevision < purged.beforeRevision && purgeSelects(purged, key);
     return (
       someAt(this.#byEncodedKey, latin1Of(key), selects) ||
       someAt(this.#byUserKey, latin1Of(userKey), selects)

@@ -1,5 +1,5 @@
 import type { GroupId } from "#proto";
-import { type Cancel, type Clock, invariant } from "#runtime";
+import { type Clock, EarliestTimer, invariant } from "#runtime";
 
 /** A long poll that waits for a shard to change. */
 export interface Waiter {
@@ -19,12 +19,13 @@ export class LongPolls<W extends Waiter> {
   readonly #onDeadline: (waiter: W) => void;
   readonly #groups: Map<GroupId, Set<W>> = new Map();
   #bytes = 0;
-  #timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
+  readonly #timer: EarliestTimer;
 
   /** @param onDeadline - receives a poll that was removed at its deadline */
   constructor(clock: Clock, onDeadline: (waiter: W) => void) {
     this.#clock = clock;
     this.#onDeadline = onDeadline;
+    this.#timer = new EarliestTimer(clock, () => this.#expireDue());
   }
 
   get bytes(): number {
@@ -52,19 +53,15 @@ export class LongPolls<W extends Waiter> {
   }
 
   close(): void {
-    this.#timer?.cancel();
+    this.#timer.close();
     this.#groups.clear();
   }
 
   #wakeAt(deadlineMs: number): void {
-    const atMs = Math.max(deadlineMs, this.#clock.nowMs() + timerDelayMsMin);
-    if (this.#timer !== undefined && this.#timer.atMs <= atMs) return;
-    this.#timer?.cancel();
-    this.#timer = { atMs, cancel: this.#clock.after(atMs - this.#clock.nowMs(), () => this.#expireDue()) };
+    this.#timer.schedule(Math.max(deadlineMs - this.#clock.nowMs(), timerDelayMsMin));
   }
 
   #expireDue(): void {
-    this.#timer = undefined;
     const nowMs = this.#clock.nowMs();
     const due: W[] = [];
     let nextMs = Number.POSITIVE_INFINITY;

@@ -1,5 +1,5 @@
 import type { GroupId, SettleCommand, TxnResolver } from "#proto";
-import type { Cancel, Clock } from "#runtime";
+import { type Clock, EarliestTimer } from "#runtime";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { StoredCommit } from "../transactions/rows.ts";
 import type { Part } from "../transactions/transaction-state.ts";
@@ -43,8 +43,7 @@ export class Settler {
    * participant cannot delay the release of locks.
    */
   readonly #inFlight = { parts: 0, commits: 0 };
-  #timer: Cancel | undefined;
-  #isClosed = false;
+  readonly #timer: EarliestTimer;
   /** Sends the settler's requests to other shards. Nothing is settled until the node has set it. */
   resolver: TxnResolver | undefined;
 
@@ -58,31 +57,26 @@ export class Settler {
     this.#log = log;
     this.#stats = stats;
     this.#isLed = isLed;
+    this.#timer = new EarliestTimer(clock, () => this.#poll());
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#timer?.();
+    this.#timer.close();
   }
 
   /** Called when the shard's transactions or its leader have changed. */
   changed(machine: ShardStateMachine): void {
     if (!machine.leadership.isLeader || machine.transactions.isSettled) return;
     this.#active.add(machine);
-    this.#schedule();
-  }
-
-  #schedule(): void {
-    if (!this.#isClosed) this.#timer ??= this.#clock.after(pollEveryMs, () => this.#poll());
+    this.#timer.schedule(pollEveryMs);
   }
 
   #poll(): void {
-    this.#timer = undefined;
     for (const machine of this.#active)
       if (!this.#isLed(machine) || machine.transactions.isSettled) this.#active.delete(machine);
     const { resolver } = this;
     if (resolver !== undefined) for (const due of this.#dueItems()) this.#settle(due, resolver);
-    if (this.#active.size > 0) this.#schedule();
+    if (this.#active.size > 0) this.#timer.schedule(pollEveryMs);
   }
 
   /**

@@ -3,6 +3,8 @@
  * after all of them.
  * @module
  */
+import { partitionPoint } from "#runtime";
+
 export const unbounded = "\u0100";
 
 /** An estimate of the memory per key and per interval, in addition to the characters. */
@@ -131,16 +133,4 @@ function bytesOf({ from, to, keys }: Interval): number {
 
 function countBefore(keys: readonly string[], bound: string): number {
   return partitionPoint(keys, (key) => key < bound);
-}
-
-/** The number of leading elements for which `isBefore` holds, by binary search. */
-function partitionPoint<T>(sorted: readonly T[], isBefore: (element: T) => boolean): number {
-  let low = 0;
-  let high = sorted.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (isBefore(sorted[middle] as T)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

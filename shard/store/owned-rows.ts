@@ -37,42 +37,19 @@ const data: KeyedRows = {
   prefix: (keyspace) => dataKey(keyspace, noBytes),
   key: (key) => key,
 };
+
+/** Rows of `meta` whose keys are `tag | keyspace | escaped key`, and possibly more. */
+function metaRows(tag: number): KeyedRows {
+  return { family: "meta", prefix: (keyspace) => keyspaceRow(tag, keyspace, noBytes), key: escapeKey };
+}
+
 /** Records of router sessions in the legacy format; see `legacy/session-rows.ts`. */
-const legacySessions: KeyedRows = {
-  family: "meta",
-  prefix: (keyspace) => keyspaceRow(metaTags.shardDedup, keyspace, noBytes),
-  key: escapeKey,
-};
-
-const ttlIndex: KeyedRows = {
-  family: "meta",
-  prefix: (keyspace) => keyspaceRow(metaTags.shardExpiry, keyspace, noBytes),
-  key: escapeKey,
-};
-
-const idempotencyRecords: KeyedRows = {
-  family: "meta",
-  prefix: (keyspace) => keyspaceRow(metaTags.shardIdempotency, keyspace, noBytes),
-  key: escapeKey,
-};
-
-const undo: KeyedRows = {
-  family: "meta",
-  prefix: (keyspace) => keyspaceRow(metaTags.shardUndo, keyspace, noBytes),
-  key: escapeKey,
-};
-
-const versions: KeyedRows = {
-  family: "meta",
-  prefix: (keyspace) => keyspaceRow(metaTags.shardVersions, keyspace, noBytes),
-  key: escapeKey,
-};
-
-const usedKeys: KeyedRows = {
-  family: "meta",
-  prefix: (keyspace) => keyspaceRow(metaTags.shardUsedKeys, keyspace, noBytes),
-  key: escapeKey,
-};
+const legacySessions = metaRows(metaTags.shardDedup);
+const ttlIndex = metaRows(metaTags.shardExpiry);
+const idempotencyRecords = metaRows(metaTags.shardIdempotency);
+const undo = metaRows(metaTags.shardUndo);
+const versions = metaRows(metaTags.shardVersions);
+const usedKeys = metaRows(metaTags.shardUsedKeys);
 
 const keyed: readonly KeyedRows[] = [
   legacySessions,
@@ -83,9 +60,6 @@ const keyed: readonly KeyedRows[] = [
   usedKeys,
   data,
 ];
-/** Rows keyed by the shard's id. */
-const named: readonly ((group: GroupId) => Range)[] = [stateRange, historyRange];
-
 /** @param shard - undefined before the replica is initialised */
 export function ownedRanges(group: GroupId, shard: ShardDescriptor | undefined): readonly Range[] {
   return shard === undefined ? namedRanges(group) : [...namedRanges(group), ...keyedRanges(shard)];
@@ -93,7 +67,7 @@ export function ownedRanges(group: GroupId, shard: ShardDescriptor | undefined):
 
 /** The rows keyed by shard id. They are deleted when the shard is merged into another. */
 export function namedRanges(group: GroupId): readonly Range[] {
-  return named.map((rangeOf) => rangeOf(group));
+  return [stateRange(group), historyRange(group)];
 }
 
 /** The rows ordered by user key. They change owner with the keys, in place. */

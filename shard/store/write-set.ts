@@ -38,6 +38,22 @@ interface Commit extends Provenance {
   readonly micros: number;
 }
 
+/** Receives TTL events while entries are applied (R26). */
+export interface TtlObserver {
+  /** A key's TTL now ends at `expiresMs`, wall clock in ms since 1970. */
+  ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void;
+  /** A key was deleted or has expired. If it is a lease's row, the lease has ended (R62). */
+  keyRemoved?(group: GroupId, key: Uint8Array, by: "delete" | "expire"): void;
+  /** A key was written or deleted. `lease` is the one that it names afterwards. */
+  keyWritten?(group: GroupId, keyspace: number, key: Uint8Array, lease: LeaseId | undefined): void;
+  /** A key's lease has ended, and is about to remove it. */
+  keyEvicted?(keyspace: number, key: Uint8Array): void;
+  /** A merge has added keys, which may have TTLs. */
+  keysMerged(group: GroupId): void;
+  /** The watermark may hide rows that are still to be deleted. */
+  watermarkRaised(group: GroupId): void;
+}
+
 /** The parts of a shard's state that a write set uses. */
 export interface WriteTarget {
   readonly group: GroupId;
@@ -67,14 +83,7 @@ export interface WriteTarget {
     extentOf(keys: readonly Uint8Array[]): Extent;
     save(batch: OverlayBatch, keyspace: number, key: Uint8Array, micros: number, version: Version): void;
   };
-  readonly ttls:
-    | {
-        ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void;
-        keyRemoved?(group: GroupId, key: Uint8Array, by: "delete" | "expire"): void;
-        keyWritten?(group: GroupId, keyspace: number, key: Uint8Array, lease: LeaseId | undefined): void;
-        keyEvicted?(keyspace: number, key: Uint8Array): void;
-      }
-    | undefined;
+  readonly ttls: TtlObserver | undefined;
 }
 
 /** An encoded key, and the value row that a scan has found for it. */

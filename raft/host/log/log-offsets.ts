@@ -1,3 +1,5 @@
+import { partitionPoint } from "#runtime";
+
 /** The distance between two marks, which bounds the error of an offset. */
 const markBytes = 64 * 1024;
 
@@ -55,13 +57,6 @@ export class LogOffsets {
   }
 
   #marksUpTo(index: number): number {
-    let low = 0;
-    let high = this.#marks.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((this.#marks[middle] as Mark).index <= index) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(this.#marks, (mark) => mark.index <= index);
   }
 }

@@ -3,11 +3,10 @@ import {
   encode,
   FieldReader,
   type GroupId,
-  inRange,
   type Purge,
   purgeFields,
+  purgeSelects,
   readPurge,
-  slotBytes,
 } from "#proto";
 import type { Engine } from "#storage";
 import {
@@ -53,7 +52,7 @@ export class PurgedKeys {
     // No result from before a dropped purge outlasts the retention.
     const isDroppedRecent = this.#droppedMicros > clockMicros - Math.max(keepMs, keepMsMin) * 1_000;
     if (isDroppedRecent && revision <= this.#droppedMicros) return true;
-    return this.#purges.some(({ micros, keys }) => revision <= micros && selects(decodeKeys(keys), key));
+    return this.#purges.some(({ micros, keys }) => revision <= micros && purgeSelects(decodeKeys(keys), key));
   }
 
   /** A later slice of the latest purge only advances that purge's time. */
@@ -126,11 +125,6 @@ function encodeKeys(purge: Purge): Uint8Array {
 
 function decodeKeys(keys: Uint8Array): Purge {
   return readPurge(FieldReader.of(keys, "purged keys"));
-}
-
-function selects({ span, inSlots }: Purge, key: Uint8Array): boolean {
-  if (!inRange(key, span.start, span.end)) return false;
-  return inSlots === undefined || inRange(key.subarray(slotBytes), inSlots.start, inSlots.end);
 }
 
 /** Whether `slice` differs from `whole` at most by a later start. */

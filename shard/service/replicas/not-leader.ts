@@ -5,5 +5,5 @@ import type { NodeId, ReadRejection } from "#proto";
  * @param leader - undefined if it is unknown
  */
 export function notLeader(leader: NodeId | undefined): Extract<ReadRejection, { kind: "not_leader" }> {
-  return leader === undefined ? { kind: "not_leader" } : { kind: "not_leader", leader };
+  return { kind: "not_leader", leader };
 }
