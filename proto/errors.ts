@@ -10,52 +10,7 @@ export interface CodePolicy {
   readonly retryable: boolean;
 }
 
-/** Stable error codes, which clients match on. */
-export type Code =
-  | "bad_request"
-  | "key_empty"
-  | "key_too_large"
-  | "bad_parameter"
-  | "unauthenticated"
-  | "forbidden"
-  | "not_found"
-  | "no_such_route"
-  | "no_such_keyspace"
-  | "no_such_lease"
-  | "method_not_allowed"
-  | "not_acceptable"
-  | "cross_shard"
-  | "contention"
-  | "not_a_number"
-  | "out_of_range"
-  | "idempotency_expired"
-  | "conflict"
-  | "blocked"
-  | "compacted"
-  | "snapshot_gone"
-  | "precondition_failed"
-  | "value_too_large"
-  | "request_too_large"
-  | "uri_too_long"
-  | "unsupported_media_type"
-  | "misdirected"
-  | "idempotency_conflict"
-  | "standby"
-  | "too_busy"
-  | "rate_limited"
-  | "too_many_leases"
-  | "too_slow"
-  | "headers_too_large"
-  | "internal"
-  | "not_implemented"
-  | "unavailable"
-  | "timeout"
-  | "storage_full"
-  | "too_many_idempotency_keys"
-  | "keyspace_full";
-
-/** Every error code with its HTTP status. A test checks that the documentation has a section for each. */
-export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
+const policies = {
   bad_request: { status: 400, title: "The request is malformed", retryable: false },
   key_empty: { status: 400, title: "The key is empty", retryable: false },
   key_too_large: { status: 400, title: "The key is longer than 4096 bytes", retryable: false },
@@ -101,7 +56,13 @@ export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
     title: "The shard remembers too many idempotency keys",
     retryable: false,
   },
-};
+} as const;
+
+/** Stable error codes, which clients match on. */
+export type Code = keyof typeof policies;
+
+/** Every error code with its HTTP status. A test checks that the documentation has a section for each. */
+export const errorCodes: Readonly<Record<Code, CodePolicy>> = policies;
 
 /** The details of an error. `detail` is for people; the other fields are for programs. */
 export interface ErrorFacts {

@@ -719,6 +719,7 @@ export {
   accessLevels,
   isTokenName,
   parseTokenLines,
+  tokenComment,
   tokenNameRule,
   whyNotRestrictable,
 } from "./token-file.ts";

@@ -69,7 +69,7 @@ export function blockerText({ node, shard, reason }: ApiType<"Blocker">): string
   const where = [node, shard === undefined ? undefined : `shard ${shard}`].filter(
     (part) => part !== undefined,
   );
-  return where.length === 0 ? `${reason}` : `${where.join(", ")}: ${reason}`;
+  return where.length === 0 ? reason : `${where.join(", ")}: ${reason}`;
 }
 
 /** The code of an error from Node or OpenSSL, or else its message. */

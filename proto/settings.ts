@@ -6,46 +6,10 @@ import { settingMeanings } from "./setting-meanings.ts";
  * The cluster's run-time settings. Placement stores them and distributes them to every node and router.
  * `settingMeanings` describes each.
  */
-export interface Settings {
-  readonly replicas: number;
-  readonly placement_replicas: number;
-  readonly split_bytes: number;
-  readonly split_qps: number;
-  readonly merge_bytes: number;
-  readonly merge_enabled: boolean;
-  readonly rebalance_enabled: boolean;
-  readonly max_concurrent_moves: number;
-  readonly move_bytes_per_s: number;
-  readonly suspect_after_ms: number;
-  readonly down_after_ms: number;
-  readonly idempotency_keep_ms: number;
-  readonly idempotency_keep_per_shard: number;
-  readonly max_idempotency_keys_per_shard: number;
-  readonly max_value_bytes: number;
-  readonly max_inflight_bytes: number;
-  readonly max_clock_skew_ms: number;
-  readonly watch_keep_ms: number;
-  readonly watch_keep_bytes: number;
-  readonly max_open_snapshots: number;
-  readonly snapshot_pause_ms: number;
-  readonly snapshot_keep_bytes: number;
-  readonly history_keep_bytes: number;
-  readonly cold_after_ms: number;
-  readonly warm_after_ms: number;
-  readonly cold_qps: number;
-  readonly warm_qps: number;
-  readonly audit_keep_ms: number;
-  readonly audit_keep_records: number;
-  readonly audit_keep_bytes: number;
-  readonly sharing_enabled: boolean;
-  readonly max_leases_per_token: number;
-  readonly max_leases_per_file_token: number;
-  readonly scrub_interval_ms: number;
-  readonly merge_empty: boolean;
-  readonly history_disk_percent: number;
-}
+export type Settings = { readonly [Name in SettingName]: Name extends FlagName ? boolean : number };
 
-type SettingName = keyof Settings;
+type SettingName = keyof typeof settingMeanings;
+type FlagName = "merge_enabled" | "merge_empty" | "rebalance_enabled" | "sharing_enabled";
 
 interface Rule {
   readonly defaultValue: number | boolean;

@@ -47,68 +47,28 @@ function childrenAt(bytes: Uint8Array, at: number, head: number): number {
 /** The bytes after a header byte that are not child values: lengths, numbers, strings and binary data. */
 function bodyBytesAt(bytes: Uint8Array, at: number, head: number): number {
   if (head < 0xa0 || head >= 0xe0) return 0;
-  if (head <= 0xbf) return head & 0x1f;
-  if (head >= 0xd4 && head <= 0xd8) return 1 + 2 ** (head - 0xd4);
-  const [size = 0, announced = 0] = bodies[head - 0xc0] ?? [];
-  return size + (announced === 0 ? 0 : uintAt(bytes, at + 1, announced));
+  if (head <= 0xbf) return head & 0x1f; // short string
+  if (head <= 0xc3) return 0; // nil, unused, booleans
+  if (head <= 0xc6) return prefixedBytesAt(bytes, at, widthOf(head, 0xc4)); // binary
+  if (head <= 0xc9) return 1 + prefixedBytesAt(bytes, at, widthOf(head, 0xc7)); // extension, with its type
+  if (head <= 0xcb) return 4 * widthOf(head, 0xca); // float
+  if (head <= 0xcf) return widthOf(head, 0xcc); // unsigned
+  if (head <= 0xd3) return widthOf(head, 0xd0); // signed
+  if (head <= 0xd8) return 1 + widthOf(head, 0xd4); // fixed extension, with its type
+  if (head <= 0xdb) return prefixedBytesAt(bytes, at, widthOf(head, 0xd9)); // string
+  if (head <= 0xdd) return 2 * widthOf(head, 0xdc); // array
+  return 2 * widthOf(head, 0xde); // map
 }
 
-/**
- * For the header bytes 0xc0 to 0xdf: the number of fixed bytes that follow, and how many of those encode a
- * payload length.
- */
-const bodies: readonly (readonly [number, number])[] = [
-  ...([
-    [0, 0],
-    [0, 0],
-    [0, 0],
-    [0, 0],
-  ] as const), // nil, unused, booleans
-  ...([
-    [1, 1],
-    [2, 2],
-    [4, 4],
-  ] as const), // binary
-  ...([
-    [2, 1],
-    [3, 2],
-    [5, 4],
-  ] as const), // extensions
-  ...([
-    [4, 0],
-    [8, 0],
-  ] as const), // floats
-  ...([
-    [1, 0],
-    [2, 0],
-    [4, 0],
-    [8, 0],
-  ] as const), // unsigned
-  ...([
-    [1, 0],
-    [2, 0],
-    [4, 0],
-    [8, 0],
-  ] as const), // signed
-  ...([
-    [0, 0],
-    [0, 0],
-    [0, 0],
-    [0, 0],
-    [0, 0],
-  ] as const), // fixed extensions, see above
-  ...([
-    [1, 1],
-    [2, 2],
-    [4, 4],
-  ] as const), // strings
-  ...([
-    [2, 0],
-    [4, 0],
-    [2, 0],
-    [4, 0],
-  ] as const), // arrays, maps
-];
+/** A type has consecutive header bytes, each for twice the width of the one before. */
+function widthOf(head: number, firstHead: number): number {
+  return 1 << (head - firstHead);
+}
+
+/** The bytes of the length that follows the header at `at`, and of the payload that it announces. */
+function prefixedBytesAt(bytes: Uint8Array, at: number, lengthBytes: number): number {
+  return lengthBytes + uintAt(bytes, at + 1, lengthBytes);
+}
 
 /** A truncated number reads as if zeros followed. The caller then finds the next header missing. */
 function uintAt(bytes: Uint8Array, at: number, size: number): number {

@@ -15,7 +15,8 @@ export interface Epoch {
 }
 
 /** `incoming` and `outgoing` are voters in only one half of a joint configuration. */
-export type ReplicaRole = "voter" | "learner" | "incoming" | "outgoing";
+export type ReplicaRole = (typeof roles)[number];
+const roles = ["voter", "learner", "incoming", "outgoing"] as const;
 
 export interface ReplicaDescriptor {
   readonly replicaId: ReplicaId;
@@ -89,8 +90,6 @@ export function isInside(
 ): boolean {
   return compareBytes(boundary, start) > 0 && (end.length === 0 || compareBytes(boundary, end) < 0);
 }
-
-const roles = ["voter", "learner", "incoming", "outgoing"] as const;
 
 export function descriptorFields(d: ShardDescriptor): unknown[] {
   return [

@@ -13,7 +13,7 @@ import {
   type KvOperation,
 } from "./command.ts";
 import type { Condition } from "./condition.ts";
-import { commandTag, encodeNoop } from "./shard-command.ts";
+import { encodeNoop } from "./shard-command.ts";
 
 const natural = fc.maxSafeNat();
 const side = fc.option(fc.oneof(fc.constant("any" as const), fc.array(natural, { maxLength: 4 })));

@@ -247,7 +247,7 @@ export const commandClientWrite = (bytes: Uint8Array): ClientWrite | undefined =
     startedMs: readU48(bytes, at + 20),
   };
 };
-export const hasAttribution = (bytes: Uint8Array): boolean => hasFlag(bytes, flagAttribution);
+const hasAttribution = (bytes: Uint8Array): boolean => hasFlag(bytes, flagAttribution);
 export const precedesPurge = (bytes: Uint8Array): boolean => hasFlag(bytes, flagPurge);
 export const commandAttribution = (bytes: Uint8Array): Attribution => {
   if (!hasFlag(bytes, flagAttribution)) return noAttribution;

@@ -89,7 +89,7 @@ export type WriteResult =
   | { readonly kind: "locked"; readonly revision: number; readonly holder?: LockHolder | undefined }
   | { readonly kind: "epoch_mismatch"; readonly current: readonly ShardDescriptor[] }
   | { readonly kind: "deadline" }
-  | { readonly kind: "not_leader"; readonly leader?: NodeId }
+  | { readonly kind: "not_leader"; readonly leader?: NodeId | undefined }
   | { readonly kind: "no_replica" }
   | TooBusy
   | { readonly kind: "storage_full" }
@@ -277,7 +277,7 @@ export type ReadResult =
   /** The requested time is ahead of the shard's clock, and this far ahead of the leader's wall clock. */
   | { readonly kind: "future"; readonly aheadMs: number }
   | { readonly kind: "epoch_mismatch"; readonly current: readonly ShardDescriptor[] }
-  | { readonly kind: "not_leader"; readonly leader?: NodeId }
+  | { readonly kind: "not_leader"; readonly leader?: NodeId | undefined }
   | { readonly kind: "no_replica" }
   | TooBusy
   /** `holder` is set if the read was waiting for a lock. Its deadline may not have passed then (R111). */
@@ -455,7 +455,7 @@ function readRareResult(kind: RareResult["kind"], f: FieldReader): RareResult {
     case "epoch_mismatch":
       return { kind, current: f.list(readDescriptor) };
     case "not_leader":
-      return { kind, ...readLeader(f) };
+      return { kind, leader: f.optional((r) => r.integer(1)) };
     case "too_busy":
       return readTooBusy(f);
     case "not_now":
@@ -487,11 +487,6 @@ function holderFields({ home, isStalled }: LockHolder): readonly unknown[] {
 function readHolder(f: FieldReader): { holder?: LockHolder } {
   const home = f.optional((r) => readAddress(r.any()));
   return home === undefined ? {} : { holder: { home, isStalled: f.boolean() } };
-}
-
-function readLeader(f: FieldReader): { leader?: NodeId } {
-  const leader = f.optional((r) => r.integer(1));
-  return leader === undefined ? {} : { leader };
 }
 
 function safe(value: number): number {

@@ -148,11 +148,7 @@ export class Host implements GroupHost {
     const mayBePaused = this.ailment === "no_space" || this.#parts.health.writeBytesPerS === 0;
     if (mayBePaused && group.role !== "leader") {
       const { leaderNode } = group;
-      return done({
-        kind: "refused",
-        reason: "not_leader",
-        ...(leaderNode === undefined ? {} : { leaderNode }),
-      });
+      return done({ kind: "refused", reason: "not_leader", leaderNode });
     }
     const deadlineMs = this.#options.clock.nowMs() + options.timeoutMs;
     group.reads.add({ done, lease: options.lease, key: options.key, deadlineMs });

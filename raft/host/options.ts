@@ -36,20 +36,20 @@ export interface HostOptions {
 }
 
 /** Monotonic counters since the host started. */
-export interface HostStats {
-  turns: number;
-  syncedTurns: number;
-  entriesAppended: number;
-  entriesApplied: number;
-  commandsProposed: number;
-  electionsWon: number;
-  snapshotsInstalled: number;
+export class HostStats {
+  turns = 0;
+  syncedTurns = 0;
+  entriesAppended = 0;
+  entriesApplied = 0;
+  commandsProposed = 0;
+  electionsWon = 0;
+  snapshotsInstalled = 0;
   /** Outgoing snapshots that were rejected, timed out, or exceeded the retained log. */
-  snapshotsFailed: number;
+  snapshotsFailed = 0;
   /** Bytes of snapshot streams. */
-  snapshotBytesSent: number;
-  snapshotBytesReceived: number;
-  messagesToUnknown: number;
+  snapshotBytesSent = 0;
+  snapshotBytesReceived = 0;
+  messagesToUnknown = 0;
   /** Messages that failed validation (R40). */
-  messagesRefused: number;
+  messagesRefused = 0;
 }

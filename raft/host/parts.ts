@@ -20,7 +20,7 @@ import { ConfChanges } from "./membership/conf-changes.ts";
 import { GroupDiskSpace } from "./membership/disk-space.ts";
 import { LeaderTransfer } from "./membership/leader-transfer.ts";
 import { RemovedMembers } from "./membership/removed-members.ts";
-import type { HostOptions, HostStats } from "./options.ts";
+import { type HostOptions, HostStats } from "./options.ts";
 import { Creations } from "./replicas/creation.ts";
 import { MergeTakeover } from "./replicas/merge-takeover.ts";
 import { Opener } from "./replicas/opener.ts";
@@ -161,7 +161,7 @@ function makeCatchUpParts(base: CatchUpBase, abort: SnapshotSender["abort"]) {
 /** The components that most others depend on. */
 function makeSharedParts(options: HostOptions, failStop: FailStop) {
   const { transport, clock, timing } = options;
-  const stats = noStats();
+  const stats = new HostStats();
   const registry = new Registry();
   const writer = new Writer({ ...options, failStop, stats });
   const outbox = new Outbox(transport, (group, { to, index = 0 }) => {
@@ -170,21 +170,4 @@ function makeSharedParts(options: HostOptions, failStop: FailStop) {
   const liveness = new Liveness(options.nodeId, clock, transport, timing);
   const health = new Health({ ...options, writer, liveness });
   return { stats, callbacks: new CallbackQueue(failStop), registry, writer, outbox, liveness, health };
-}
-
-function noStats(): HostStats {
-  return {
-    turns: 0,
-    syncedTurns: 0,
-    entriesAppended: 0,
-    entriesApplied: 0,
-    commandsProposed: 0,
-    electionsWon: 0,
-    snapshotsInstalled: 0,
-    snapshotsFailed: 0,
-    snapshotBytesSent: 0,
-    snapshotBytesReceived: 0,
-    messagesToUnknown: 0,
-    messagesRefused: 0,
-  };
 }

@@ -124,7 +124,7 @@ export type ProposeOutcome =
   | {
       readonly kind: "refused";
       readonly reason: Refusal | "no_replica" | "stopped";
-      readonly leaderNode?: NodeId;
+      readonly leaderNode?: NodeId | undefined;
     }
   | { readonly kind: "dropped" }
   | { readonly kind: "unknown" };
@@ -135,7 +135,7 @@ export type ReadOutcome =
   | {
       readonly kind: "refused";
       readonly reason: Refusal | "no_replica" | "stopped" | "timeout";
-      readonly leaderNode?: NodeId;
+      readonly leaderNode?: NodeId | undefined;
     };
 
 /** An initial replica of a group, exactly as recorded in placement's log (R5). */

@@ -96,11 +96,7 @@ export class Proposals {
 
   reject(done: readonly ProposeDone[], reason: RejectionReason): void {
     const { leaderNode } = this.#members;
-    const outcome: ProposeOutcome = {
-      kind: "refused",
-      reason,
-      ...(leaderNode === undefined ? {} : { leaderNode }),
-    };
+    const outcome: ProposeOutcome = { kind: "refused", reason, leaderNode };
     for (const callback of done) this.#callbacks.add(() => callback(outcome));
   }
 

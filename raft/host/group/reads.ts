@@ -141,11 +141,7 @@ export class Reads {
 
   #reject(waiters: readonly ReadWaiter[], reason: Refusal): void {
     const { leaderNode } = this.#members;
-    const outcome: ReadOutcome = {
-      kind: "refused",
-      reason,
-      ...(leaderNode === undefined ? {} : { leaderNode }),
-    };
+    const outcome: ReadOutcome = { kind: "refused", reason, leaderNode };
     for (const { done } of waiters) this.#callbacks.add(() => done(outcome));
   }
 

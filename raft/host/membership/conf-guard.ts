@@ -1,5 +1,5 @@
 import type { ReplicaId } from "#proto";
-import type { ConfState } from "#raft/core";
+import { type ConfState, isQuorum } from "#raft/core";
 import type { Group } from "../group/group.ts";
 import type { Liveness } from "../liveness/liveness.ts";
 
@@ -34,10 +34,10 @@ export function checkConfChange(
     return { kind: "refused", problem: "the number of voters must not be even" };
   }
   const isFit = fitness(group, liveness);
-  if (!hasFitMajority(next.voters, isFit)) {
+  if (!isQuorum(next.voters, [], isFit)) {
     return { kind: "refused", problem: "too few of the new voters are live and caught up" };
   }
-  if (joint && !hasFitMajority(next.outgoing, isFit)) {
+  if (joint && !isQuorum(next.outgoing, [], isFit)) {
     return { kind: "refused", problem: "too few of the current voters are live and caught up" };
   }
   if (next.voters.includes(group.replica)) return { kind: "ok" };
@@ -54,10 +54,6 @@ function fitness(group: Group, liveness: Pick<Liveness, "isLive">): (replica: Re
     const isCaughtUp = peer !== undefined && peer.match > 0 && peer.match + lagEntriesMax >= last;
     return isCaughtUp && liveness.isLive(group.members.nodeOf(replica));
   };
-}
-
-function hasFitMajority(voters: readonly ReplicaId[], isFit: (replica: ReplicaId) => boolean): boolean {
-  return voters.filter(isFit).length * 2 > voters.length;
 }
 
 function sameIds(a: readonly ReplicaId[], b: readonly ReplicaId[]): boolean {

@@ -1,10 +1,8 @@
-import { type GroupId, groupOfRow, metaTags, noBytes } from "#proto";
+import { type GroupId, metaTags } from "#proto";
 import type { Batch, Engine, Range } from "#storage";
-import { tagRange } from "../io/ranges.ts";
 import { leftoverRow, leftoverValue, readLeftover } from "../log/rows.ts";
 import type { RangeCleaner } from "./range-cleaner.ts";
-
-const leftoverRows = tagRange(metaTags.hostLeftover);
+import { rowsByGroup } from "./records.ts";
 
 /**
  * Deletes the rows of split children that have no replica on this node, and of interrupted snapshots. A
@@ -53,9 +51,5 @@ export class OrphanedRanges {
 
 /** The recorded ranges that await deletion. */
 export function storedLeftovers(engine: Engine): ReadonlyMap<GroupId, readonly Range[]> {
-  const { rows } = engine.scan(leftoverRows, { limit: Number.MAX_SAFE_INTEGER });
-  const found = new Map<GroupId, readonly Range[]>();
-  for (let i = 0; i + 1 < rows.length; i += 2)
-    found.set(groupOfRow(rows[i] ?? noBytes), readLeftover(rows[i + 1] ?? noBytes));
-  return found;
+  return rowsByGroup(engine, metaTags.hostLeftover, readLeftover);
 }

@@ -1,11 +1,11 @@
-import { type GroupId, groupOfRow, type NodeId, type ReplicaId } from "#proto";
+import type { GroupId, NodeId, ReplicaId } from "#proto";
 import type { Message } from "#raft/core";
 import type { Engine, Range } from "#storage";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
 import { anyOverlap } from "../io/ranges.ts";
 import type { Writer } from "../io/writer.ts";
-import { readReplica, replicaRow, replicaValue } from "../log/rows.ts";
+import { replicaRow, replicaValue } from "../log/rows.ts";
 import type { HostStats } from "../options.ts";
 import type { Creator, StateMachineFactory } from "../types.ts";
 import type { Creations } from "./creation.ts";
@@ -47,10 +47,7 @@ export class Replicas {
 
   /** Opens the stored replicas at start-up, and resumes interrupted deletions. */
   openStored(): void {
-    const { rows } = this.#parts.engine.scan(replicaRecords, { limit: Number.MAX_SAFE_INTEGER });
-    for (let i = 0; i + 1 < rows.length; i += 2) {
-      const record = readReplica(rows[i + 1] ?? new Uint8Array(0));
-      const group = groupOfRow(rows[i] ?? new Uint8Array(0));
+    for (const [group, record] of replicaRecords(this.#parts.engine)) {
       if (record.state === "live") this.#parts.opener.open(group, record.replica);
       else this.#parts.removals.resume(group, record);
     }

@@ -1,4 +1,4 @@
-import { type GroupId, groupOfRow, type ReplicaId } from "#proto";
+import type { GroupId, ReplicaId } from "#proto";
 import type { ConfState, Entry } from "#raft/core";
 import { invariant } from "#runtime";
 import { type Batch, type Engine, OverlayBatch, type Range } from "#storage";
@@ -6,7 +6,7 @@ import { defaultLimits } from "../config.ts";
 import { subtract } from "../io/ranges.ts";
 import { deleteSlice } from "../io/slices.ts";
 import { LogStore, writeInitialState } from "../log/log-store.ts";
-import { appliedRow, appliedValue, readReplica, replicaRow, replicaValue } from "../log/rows.ts";
+import { appliedRow, appliedValue, replicaRow, replicaValue } from "../log/rows.ts";
 import { installMarkerRow } from "../snapshots/rows.ts";
 import { decodeMarker } from "../snapshots/wire.ts";
 import type { ReplicaInit } from "../types.ts";
@@ -37,13 +37,9 @@ export interface StoredReplica {
 
 /** Lists the replicas that have not been removed, ordered by group. */
 export function storedReplicaIds(engine: Engine): readonly Pick<StoredReplica, "group" | "replica">[] {
-  const { rows } = engine.scan(replicaRecords, { limit: Number.MAX_SAFE_INTEGER });
-  const found: Pick<StoredReplica, "group" | "replica">[] = [];
-  for (let i = 0; i + 1 < rows.length; i += 2) {
-    const { replica, state } = readReplica(rows[i + 1] ?? new Uint8Array(0));
-    if (state === "live") found.push({ group: groupOfRow(rows[i] ?? new Uint8Array(0)), replica });
-  }
-  return found;
+  return [...replicaRecords(engine)]
+    .filter(([, { state }]) => state === "live")
+    .map(([group, { replica }]) => ({ group, replica }));
 }
 
 /** Lists the same replicas, each with the state of its log. */
