@@ -1,4 +1,3 @@
-import { leaderPenaltyOf } from "./heartbeat-payload.ts";
 import type { BootId, NodeId } from "#proto";
 import type { Clock, Logger } from "#runtime";
 import type { HostLimits, HostTiming } from "../config.ts";
@@ -6,7 +5,8 @@ import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { Health } from "./health.ts";
-import { type Liveness } from "./liveness.ts";
+import { leaderPenaltyOf } from "./heartbeat-payload.ts";
+import type { Liveness } from "./liveness.ts";
 import { RequestWindow } from "./request-window.ts";
 import { WakeQueue } from "./wake-queue.ts";
 
@@ -29,42 +29,32 @@ const preVoteRepeats = 3;
 /** Beyond this many campaigns, a missing response is more likely late than ignored, and is not repeated. */
 const repeatedCampaignsMax = 32;
 
+interface FailoverParts {
+  readonly registry: Registry;
+  readonly scheduler: Scheduler;
+  readonly liveness: Liveness;
+  readonly health: Health;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly limits: HostLimits;
+  readonly timing: HostTiming;
+}
+
 /**
  * Reacts when a peer node fails, returns or restarts. Only the groups that it led wake up, and their voters
  * campaign one at a time, so that thousands of simultaneous elections do not end in split votes (R20, R21).
  */
 export class Failover {
+  readonly #parts: FailoverParts;
   readonly queue: WakeQueue;
   readonly requests: RequestWindow;
-  readonly #registry: Registry;
-  readonly #scheduler: Scheduler;
-  readonly #liveness: Liveness;
-  readonly #health: Health;
-  readonly #clock: Clock;
-  readonly #logger: Logger;
-  readonly #limits: HostLimits;
   #campaigns: Campaign[] = [];
   #draining = false;
 
-  constructor(parts: {
-    readonly registry: Registry;
-    readonly scheduler: Scheduler;
-    readonly liveness: Liveness;
-    readonly health: Health;
-    readonly clock: Clock;
-    readonly logger: Logger;
-    readonly limits: HostLimits;
-    readonly timing: HostTiming;
-  }) {
+  constructor(parts: FailoverParts) {
+    this.#parts = parts;
     this.queue = new WakeQueue({ ...parts, campaign: (group) => this.#forgetAndCampaign(group) });
     this.requests = new RequestWindow(parts);
-    this.#registry = parts.registry;
-    this.#scheduler = parts.scheduler;
-    this.#liveness = parts.liveness;
-    this.#health = parts.health;
-    this.#clock = parts.clock;
-    this.#logger = parts.logger;
-    this.#limits = parts.limits;
   }
 
   get draining(): boolean {
@@ -73,7 +63,7 @@ export class Failover {
 
   /** This node's leader penalty. It campaigns only if no live voter has a lower one (R35, R39). */
   get leaderPenalty(): number {
-    const { ailment, slowness } = this.#health;
+    const { ailment, slowness } = this.#parts.health;
     return leaderPenaltyOf({ draining: this.#draining, ailment, isSlow: slowness !== undefined });
   }
 
@@ -83,19 +73,19 @@ export class Failover {
 
   /** Checks peer liveness. Must run after the sockets have been polled (R15). */
   checkPeers(): void {
-    const { lost, back } = this.#liveness.check(this.#registry.size);
+    const { lost, back } = this.#parts.liveness.check(this.#parts.registry.size);
     for (const node of lost) this.#nodeLost(node, "silent");
     for (const node of back) this.#nodeBack(node);
   }
 
   /** Called when NATS reports no responders for `address`. */
   addressAbsent(address: string): void {
-    const lost = this.#liveness.absent(address);
+    const lost = this.#parts.liveness.absent(address);
     if (lost !== undefined) this.#nodeLost(lost, "absent");
   }
 
   #nodeLost(node: NodeId, why: "absent" | "silent"): void {
-    this.#logger.info({ node, why }, "peer node is suspected to be down");
+    this.#parts.logger.info({ node, why }, "peer node is suspected to be down");
     for (const group of this.#followersOf(node)) {
       // If the node is only silent, an active group relies on its own election timeout.
       if (why === "absent" || group.quiesced) this.#replaceLeader(group, why === "absent");
@@ -103,7 +93,7 @@ export class Failover {
     this.queue.admit();
     this.#abortTransfersTo(node);
     this.#wakePartitionedLeaders();
-    this.#scheduler.schedule();
+    this.#parts.scheduler.schedule();
   }
 
   /**
@@ -111,16 +101,16 @@ export class Failover {
    * timeout.
    */
   #abortTransfersTo(node: NodeId): void {
-    for (const group of this.#scheduler.active) {
+    for (const group of this.#parts.scheduler.active) {
       const target = group.core.transferTarget;
       if (group.core.role !== "leader" || target === 0 || group.members.nodeOf(target) !== node) continue;
-      group.core.step({ kind: "transferLeader", to: group.replica, nowMs: this.#clock.nowMs() });
+      group.core.step({ kind: "transferLeader", to: group.replica, nowMs: this.#parts.clock.nowMs() });
     }
   }
 
   /** Wakes quiesced leaders that have no live quorum, so that check-quorum makes them step down. */
   #wakePartitionedLeaders(): void {
-    for (const group of this.#registry.all()) {
+    for (const group of this.#parts.registry.all()) {
       if (this.#isPartitionedLeader(group)) this.queue.wake(group, this.#wakeIfPartitioned);
     }
   }
@@ -130,7 +120,7 @@ export class Failover {
   }
 
   readonly #wakeIfPartitioned = (group: Group): void => {
-    if (this.#isPartitionedLeader(group)) this.#scheduler.wake(group);
+    if (this.#isPartitionedLeader(group)) this.#parts.scheduler.wake(group);
   };
 
   /** Wakes a leader until its followers have caught up, when the queue admits it. */
@@ -138,7 +128,7 @@ export class Failover {
     this.queue.wake(group, this.#wakeBriefly);
   }
 
-  readonly #wakeBriefly = (group: Group): void => this.#scheduler.wakeBriefly(group);
+  readonly #wakeBriefly = (group: Group): void => this.#parts.scheduler.wakeBriefly(group);
 
   /** A restarted node leads no group, so followers quiesced under its previous process must wake (R20). */
   nodeRestarted(node: NodeId, boot: BootId): void {
@@ -151,19 +141,19 @@ export class Failover {
   }
 
   #nodeBack(node: NodeId): void {
-    this.#logger.info({ node }, "suspected node is reachable again");
+    this.#parts.logger.info({ node }, "suspected node is reachable again");
     this.#wakeForReturn(node);
   }
 
   #wakeForReturn(node: NodeId): void {
-    for (const group of this.#registry.all()) {
+    for (const group of this.#parts.registry.all()) {
       if (group.quiescence.wakesOn(node)) this.wakeLeader(group);
     }
-    this.#scheduler.schedule();
+    this.#parts.scheduler.schedule();
   }
 
   #followersOf(node: NodeId): Group[] {
-    return [...this.#registry.all()].filter(
+    return [...this.#parts.registry.all()].filter(
       (group) => group.core.role !== "leader" && group.leaderNode === node && !group.installing,
     );
   }
@@ -174,17 +164,17 @@ export class Failover {
     if (isGone) this.#forgetLeader(group);
     if (this.queue.elect(group, lost)) return;
     this.#forgetLeader(group);
-    this.#scheduler.wake(group);
+    this.#parts.scheduler.wake(group);
   }
 
   #forgetLeader(group: Group): void {
     group.core.step({ kind: "forgetLeader" });
-    this.#scheduler.enqueue(group);
+    this.#parts.scheduler.enqueue(group);
   }
 
   #forgetAndCampaign(group: Group): void {
     if (group.core.leader !== 0 && !group.installing) this.#forgetLeader(group);
-    this.#scheduler.wakeBriefly(group);
+    this.#parts.scheduler.wakeBriefly(group);
     if (!this.yields(group)) this.campaignLater(group, 0, preVoteRepeats);
   }
 
@@ -194,8 +184,8 @@ export class Failover {
     if (leaderPenalty === 0 || group.core.role === "leader") return false;
     return group.conf.voters.some((replica) => {
       const node = group.members.nodeOf(replica);
-      if (replica === group.replica || node === undefined || !this.#liveness.isLive(node)) return false;
-      return this.#liveness.leaderPenalty(node) < leaderPenalty;
+      if (replica === group.replica || node === undefined || !this.#parts.liveness.isLive(node)) return false;
+      return this.#parts.liveness.leaderPenalty(node) < leaderPenalty;
     });
   }
 
@@ -207,7 +197,7 @@ export class Failover {
       triesLeft: campaignTries,
       repeatsLeft,
     });
-    this.#scheduler.schedule();
+    this.#parts.scheduler.schedule();
   }
 
   get campaignsDue(): boolean {
@@ -230,19 +220,19 @@ export class Failover {
       if (group.closed || group.core.term !== term || group.core.leader !== 0) continue;
       // A second campaign would abandon the election that is running.
       if (campaign.ticksLeft <= 0 && group.role === "candidate") continue;
-      if (campaign.ticksLeft > 0 || started >= this.#limits.campaignsPerTick || group.installing) {
+      if (campaign.ticksLeft > 0 || started >= this.#parts.limits.campaignsPerTick || group.installing) {
         this.#campaigns.push({ ...campaign, ticksLeft: Math.max(1, campaign.ticksLeft) });
         continue;
       }
       started += 1;
-      this.#scheduler.wakeBriefly(group);
-      const result = group.core.step({ kind: "campaign", nowMs: this.#clock.nowMs() });
+      this.#parts.scheduler.wakeBriefly(group);
+      const result = group.core.step({ kind: "campaign", nowMs: this.#parts.clock.nowMs() });
       if (result === "ignored" && campaign.triesLeft > 0) {
         this.#campaigns.push({ ...campaign, ticksLeft: 1, triesLeft: campaign.triesLeft - 1 });
       } else if (result === "ok" && campaign.repeatsLeft > 0 && waiting.length <= repeatedCampaignsMax) {
         this.#campaigns.push({ ...campaign, ticksLeft: 1, repeatsLeft: campaign.repeatsLeft - 1 });
       }
-      this.#scheduler.enqueue(group);
+      this.#parts.scheduler.enqueue(group);
     }
   }
 }

@@ -1,9 +1,9 @@
-import { type RoundTripReport } from "./heartbeat-payload.ts";
 import type { DiskCondition } from "#proto";
 import type { Clock, Logger } from "#runtime";
 import { type Engine, type FreeSpaceLevel, freeSpaceLevelOf, lowSpaceThresholdBytes } from "#storage";
 import type { HostLimits, HostTiming } from "../config.ts";
 import type { Writer } from "../io/writer.ts";
+import type { RoundTripReport } from "./heartbeat-payload.ts";
 import type { Liveness } from "./liveness.ts";
 import { SlowNode, type Slowness } from "./slow-node.ts";
 import { SlowSyncs } from "./slow-syncs.ts";
@@ -22,18 +22,24 @@ const coldFactor = 5;
 /** A store that accepts almost no writes is slow after this many heartbeat intervals, and for this many. */
 const slowTablesHeartbeats = { after: 20, lasts: 100 };
 
+interface HealthParts {
+  readonly engine: Engine;
+  readonly clock: Clock;
+  readonly writer: Writer;
+  readonly liveness: Liveness;
+  readonly logger: Logger;
+  readonly timing: HostTiming;
+  readonly limits: HostLimits;
+  readonly isCold?: () => boolean;
+  readonly isCpuBound?: () => boolean;
+}
+
 /**
  * Monitors this node's disk for low space, slow syncs and compaction debt, and its round trips to its peers.
  * An unhealthy node gives up leadership (R39).
  */
 export class Health {
-  readonly #engine: Engine;
-  readonly #clock: Clock;
-  readonly #writer: Writer;
-  readonly #liveness: Liveness;
-  readonly #logger: Logger;
-  readonly #isCold: (() => boolean) | undefined;
-  readonly #slowSyncMs: number;
+  readonly #parts: HealthParts;
   #cold = false;
   #syncs: SlowSyncs;
   readonly #spaceEveryMs: number;
@@ -43,49 +49,25 @@ export class Health {
   #syncMs: number | undefined;
   #spaceAtMs = Number.NEGATIVE_INFINITY;
   #syncsAtMs: number;
-  readonly #tickMs: number;
   #checkedAtMs: number | undefined;
   /** The most by which a check has been late, beyond one tick, since the last sample of the syncs. */
   #stallMs = 0;
-  readonly #heartbeatMs: number;
-  readonly #limits: HostLimits;
   /** Since when the store has accepted almost no writes, unlike those of most peers. */
   #laggingSinceMs: number | undefined;
   /** Defined while the disk is slow for that reason. */
   #slowTablesUntilMs: number | undefined;
-  readonly #isCpuBound: (() => boolean) | undefined;
   readonly #slowNode: SlowNode;
   #windowAtMs: number;
-  /** Whether the process was saturated at any check of the current window of round trips. */
+  /** Whether the process was CPU-bound at any check of the current window of round trips. */
   #wasCpuBound = false;
 
-  constructor(parts: {
-    readonly engine: Engine;
-    readonly clock: Clock;
-    readonly writer: Writer;
-    readonly liveness: Liveness;
-    readonly logger: Logger;
-    readonly timing: HostTiming;
-    readonly limits: HostLimits;
-    readonly isCold?: () => boolean;
-    readonly isCpuBound?: () => boolean;
-  }) {
-    this.#engine = parts.engine;
-    this.#clock = parts.clock;
-    this.#writer = parts.writer;
-    this.#liveness = parts.liveness;
-    this.#logger = parts.logger;
+  constructor(parts: HealthParts) {
+    this.#parts = parts;
     const { tickMs, heartbeatMs, slowSyncMs } = parts.timing;
-    this.#isCold = parts.isCold;
-    this.#tickMs = tickMs;
-    this.#heartbeatMs = heartbeatMs;
-    this.#limits = parts.limits;
-    this.#slowSyncMs = slowSyncMs;
     this.#syncs = new SlowSyncs(slowSyncMs);
     this.#spaceEveryMs = ticksPerSpace * tickMs;
     this.#syncsEveryMs = heartbeatsPerSyncs * heartbeatMs;
     this.#syncsAtMs = parts.clock.nowMs();
-    this.#isCpuBound = parts.isCpuBound;
     this.#slowNode = new SlowNode(parts.timing.slowRoundTripMs);
     this.#windowAtMs = parts.clock.nowMs();
   }
@@ -113,7 +95,7 @@ export class Health {
 
   /** The rate of writes that this node's store accepts (R102). */
   get writeBytesPerS(): number {
-    return this.#writer.pressure.bytesPerS;
+    return this.#parts.writer.pressure.bytesPerS;
   }
 
   /** Recent sync latency in ms; undefined before the first sync. */
@@ -131,34 +113,41 @@ export class Health {
    * @returns whether `ailment` changed, or the node became slow or recovered
    */
   check(): boolean {
-    const nowMs = this.#clock.nowMs();
+    const nowMs = this.#parts.clock.nowMs();
     const hasDiskChanged = this.#checkDisk(nowMs);
     return this.#checkRoundTrips(nowMs) || hasDiskChanged;
   }
 
   #checkRoundTrips(nowMs: number): boolean {
-    this.#wasCpuBound ||= this.#isCpuBound?.() ?? false;
-    if (nowMs - this.#windowAtMs < heartbeatsPerWindow * this.#heartbeatMs) return false;
+    this.#wasCpuBound ||= this.#parts.isCpuBound?.() ?? false;
+    if (nowMs - this.#windowAtMs < heartbeatsPerWindow * this.#parts.timing.heartbeatMs) return false;
     this.#windowAtMs = nowMs;
     const wasSlow = this.slowness !== undefined;
-    this.#slowNode.sample(this.#liveness.takeRoundTrips(this.#cold), this.#wasCpuBound);
+    this.#slowNode.sample(this.#parts.liveness.takeRoundTrips(this.#cold), this.#wasCpuBound);
     this.#wasCpuBound = false;
     const { slowness } = this;
     if ((slowness !== undefined) === wasSlow) return false;
-    if (slowness === undefined) this.#logger.info({}, "node is no longer slower than its peers");
-    else this.#logger.warn({ ...slowness }, "node is much slower than its peers; transferring leaderships");
+    if (slowness === undefined) this.#parts.logger.info({}, "node is no longer slower than its peers");
+    else
+      this.#parts.logger.warn(
+        { ...slowness },
+        "node is much slower than its peers; transferring leaderships",
+      );
     return true;
   }
 
   #checkDisk(nowMs: number): boolean {
     const before = this.ailment;
-    this.#stallMs = Math.max(this.#stallMs, nowMs - (this.#checkedAtMs ?? nowMs) - 2 * this.#tickMs);
+    this.#stallMs = Math.max(
+      this.#stallMs,
+      nowMs - (this.#checkedAtMs ?? nowMs) - 2 * this.#parts.timing.tickMs,
+    );
     this.#checkedAtMs = nowMs;
     this.#followTier();
     this.#checkDebt(nowMs);
     if (nowMs - this.#spaceAtMs >= this.#spaceEveryMs) {
       this.#spaceAtMs = nowMs;
-      const space = this.#engine.diskSpace();
+      const space = this.#parts.engine.diskSpace();
       this.#space = freeSpaceLevelOf(space, this.#space);
       this.#spareBytes = space.freeBytes - lowSpaceThresholdBytes(space.totalBytes, space.marginBytes);
     }
@@ -168,40 +157,49 @@ export class Health {
     }
     const { ailment } = this;
     if (ailment === before) return false;
-    const { freeBytes } = this.#engine.diskSpace();
-    const found = { ailment, syncMs: this.#syncMs, freeBytes, debtShare: this.#writer.pressure.debtShare };
-    if (ailment === undefined) this.#logger.info(found, "disk has recovered");
-    else this.#logger.warn(found, "disk is unhealthy; transferring leaderships");
+    const { freeBytes } = this.#parts.engine.diskSpace();
+    const found = {
+      ailment,
+      syncMs: this.#syncMs,
+      freeBytes,
+      debtShare: this.#parts.writer.pressure.debtShare,
+    };
+    if (ailment === undefined) this.#parts.logger.info(found, "disk has recovered");
+    else this.#parts.logger.warn(found, "disk is unhealthy; transferring leaderships");
     return true;
   }
 
   /** A verdict that was reached by the other tier's standard is void. */
   #followTier(): void {
-    const cold = this.#isCold?.() ?? false;
+    const cold = this.#parts.isCold?.() ?? false;
     if (cold === this.#cold) return;
     this.#cold = cold;
-    this.#syncs = new SlowSyncs(this.#slowSyncMs * (cold ? coldFactor : 1));
+    this.#syncs = new SlowSyncs(this.#parts.timing.slowSyncMs * (cold ? coldFactor : 1));
   }
 
   /** Debt that most peers have too is overload, which moving the leaders would not relieve. */
   #checkDebt(nowMs: number): void {
-    const { pacedBytesPerSMin } = this.#limits;
+    const { pacedBytesPerSMin } = this.#parts.limits;
     const isLagging =
-      this.writeBytesPerS < pacedBytesPerSMin && this.#liveness.mostAccept(pacedBytesPerSMin, this.#cold);
+      this.writeBytesPerS < pacedBytesPerSMin &&
+      this.#parts.liveness.mostAccept(pacedBytesPerSMin, this.#cold);
     this.#laggingSinceMs = isLagging ? (this.#laggingSinceMs ?? nowMs) : undefined;
-    if (nowMs - (this.#laggingSinceMs ?? nowMs) >= slowTablesHeartbeats.after * this.#heartbeatMs)
-      this.#slowTablesUntilMs = nowMs + slowTablesHeartbeats.lasts * this.#heartbeatMs;
+    if (
+      nowMs - (this.#laggingSinceMs ?? nowMs) >=
+      slowTablesHeartbeats.after * this.#parts.timing.heartbeatMs
+    )
+      this.#slowTablesUntilMs = nowMs + slowTablesHeartbeats.lasts * this.#parts.timing.heartbeatMs;
     else if (nowMs >= (this.#slowTablesUntilMs ?? nowMs)) this.#slowTablesUntilMs = undefined;
   }
 
   #checkSyncs(): void {
-    const syncMs = this.#writer.takeSyncMs();
+    const syncMs = this.#parts.writer.takeSyncMs();
     if (syncMs !== undefined) {
       this.#syncMs = syncMs;
-      this.#syncs.sample(syncMs, this.#liveness.syncsMs(this.#cold), this.#stallMs);
+      this.#syncs.sample(syncMs, this.#parts.liveness.syncsMs(this.#cold), this.#stallMs);
     }
     this.#stallMs = 0;
     // An idle node does not sync, so it needs a probe to detect that the disk has recovered.
-    if (this.#syncs.slow) this.#writer.probeSync();
+    if (this.#syncs.slow) this.#parts.writer.probeSync();
   }
 }

@@ -33,6 +33,17 @@ interface Plan {
   readonly wakeOn: ReadonlySet<NodeId>;
 }
 
+interface QuiescingParts {
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly registry: Registry;
+  readonly outbox: Outbox;
+  readonly liveness: Liveness;
+  readonly failover: Failover;
+  readonly timing: HostTiming;
+  readonly limits: HostLimits;
+}
+
 /**
  * Quiesces idle groups (R20). An idle leader asks its followers to quiesce at its commit index, and quiesces
  * without waiting for them. A follower whose state differs declines and stays active. A quiesced group gets
@@ -40,38 +51,19 @@ interface Plan {
  * linearizable reads without waking, unless a response is overdue.
  */
 export class Quiescing {
-  readonly #scheduler: Scheduler;
-  readonly #registry: Registry;
-  readonly #outbox: Outbox;
-  readonly #liveness: Liveness;
-  readonly #failover: Failover;
-  readonly #timing: HostTiming;
+  readonly #parts: QuiescingParts;
   /**
    * The quiesced groups that confirm reads. They get no ticks, so their reads are retried from here.
    * Thousands of simultaneous reads would all be overdue, and would all be repeated.
    */
   readonly #reading: AdmissionWindow;
 
-  constructor(parts: {
-    readonly clock: Clock;
-    readonly scheduler: Scheduler;
-    readonly registry: Registry;
-    readonly outbox: Outbox;
-    readonly liveness: Liveness;
-    readonly failover: Failover;
-    readonly timing: HostTiming;
-    readonly limits: HostLimits;
-  }) {
+  constructor(parts: QuiescingParts) {
+    this.#parts = parts;
     this.#reading = new AdmissionWindow(parts.clock, {
       size: () => parts.limits.readWindow,
       isDone: (group) => group.closed || !group.quiesced || !group.reads.pending,
     });
-    this.#failover = parts.failover;
-    this.#scheduler = parts.scheduler;
-    this.#registry = parts.registry;
-    this.#outbox = parts.outbox;
-    this.#liveness = parts.liveness;
-    this.#timing = parts.timing;
   }
 
   /**
@@ -96,7 +88,7 @@ export class Quiescing {
         term: core.term,
         commit: core.lastIndex,
       };
-      this.#outbox.add(node, group.group, request, "ask");
+      this.#parts.outbox.add(node, group.group, request, "ask");
       core.noteCommitSent(to);
     }
     this.#quiesce(group, plan.wakeOn);
@@ -108,7 +100,7 @@ export class Quiescing {
    * prompt response: on a busy node it would stay active, and its heartbeats would delay the responses more.
    */
   #hasReachedQuorum({ core: { confirmedMs }, quiescence }: Group, nowMs: number): boolean {
-    if (nowMs - confirmedMs <= this.#timing.leaseMs) return true;
+    if (nowMs - confirmedMs <= this.#parts.timing.leaseMs) return true;
     return quiescence.isOnlyWriting && confirmedMs >= quiescence.sinceMs;
   }
 
@@ -118,11 +110,11 @@ export class Quiescing {
    * stalls would start elections. Their leader's node is monitored as if they were still quiesced.
    */
   isTransient(group: Group): boolean {
-    if (this.#failover.requests.isUnlimited || !group.quiescence.isOnlyWriting) return false;
-    if (!this.#liveness.anySuspected) return group.core.leader !== 0;
+    if (this.#parts.failover.requests.isUnlimited || !group.quiescence.isOnlyWriting) return false;
+    if (!this.#parts.liveness.anySuspected) return group.core.leader !== 0;
     // A partitioned leader's write cannot complete, and check-quorum needs its ticks.
-    if (group.core.role === "leader") return this.#failover.queue.hasLiveQuorum(group);
-    return this.#liveness.isLive(group.leaderNode);
+    if (group.core.role === "leader") return this.#parts.failover.queue.hasLiveQuorum(group);
+    return this.#parts.liveness.isLive(group.leaderNode);
   }
 
   /** Queues a linearizable read. It wakes only a group that needs an election. */
@@ -131,28 +123,28 @@ export class Quiescing {
   }
 
   readonly #read = (group: Group): void => {
-    if (group.quiesced && !this.#liveness.isLive(group.leaderNode)) this.#wakeForRead(group);
-    this.#scheduler.enqueueRead(group);
+    if (group.quiesced && !this.#parts.liveness.isLive(group.leaderNode)) this.#wakeForRead(group);
+    this.#parts.scheduler.enqueueRead(group);
   };
 
   /** After a turn has processed the group, passes on the places that its requests held. */
   settle(group: Group): void {
     this.#reading.settle(group);
-    this.#failover.requests.settle(group);
+    this.#parts.failover.requests.settle(group);
   }
 
   #wakeForRead(group: Group): void {
-    this.#failover.requests.request(group, this.#wake);
+    this.#parts.failover.requests.request(group, this.#wake);
   }
 
-  readonly #wake = (group: Group): void => this.#scheduler.wake(group);
+  readonly #wake = (group: Group): void => this.#parts.scheduler.wake(group);
 
   /** Runs on every tick. An overdue read wakes its group, whose timers then find a lost quorum or leader. */
   retryReads(nowMs: number): void {
     this.#reading.sweep(nowMs);
     for (const group of this.#reading.admitted.keys()) {
       if (!group.reads.retry(nowMs)) continue;
-      this.#scheduler.enqueue(group);
+      this.#parts.scheduler.enqueue(group);
       this.#wakeForRead(group);
     }
     this.#reading.admitWaiting();
@@ -168,8 +160,8 @@ export class Quiescing {
 
   /** Only when it quiesces does a follower learn about the others: all on live nodes are caught up. */
   #quiesce(group: Group, wakeOn?: ReadonlySet<NodeId>): void {
-    if (!this.#liveness.anySuspected) group.logAge.replicated(group.lastIndex);
-    this.#scheduler.quiesce(group, wakeOn);
+    if (!this.#parts.liveness.anySuspected) group.logAge.replicated(group.lastIndex);
+    this.#parts.scheduler.quiesce(group, wakeOn);
   }
 
   /**
@@ -178,10 +170,10 @@ export class Quiescing {
    * heartbeat rounds per write (ADR 15).
    */
   #isIdle({ quiescence, core }: Group, nowMs: number): boolean {
-    const { quiesceAfterMs } = this.#timing;
+    const { quiesceAfterMs } = this.#parts.timing;
     if (quiescence.onlyWritesMs(nowMs) < quiesceAfterMs) return false;
     // A follower on a suspected node cannot catch up. The plan then checks the live ones.
-    const mayBeLevel = core.isLevel || this.#liveness.anySuspected;
+    const mayBeLevel = core.isLevel || this.#parts.liveness.anySuspected;
     // A learner that missed the quiesce request would never request the commit index.
     return (mayBeLevel && core.conf.learners.length === 0) || quiescence.idleMs(nowMs) >= quiesceAfterMs;
   }
@@ -201,7 +193,7 @@ export class Quiescing {
       // A learner that has received nothing does not send heartbeats to this node, so its return would go
       // unnoticed.
       if (progress.isLearner && progress.match === 0) return undefined;
-      const isLive = this.#liveness.isLive(node);
+      const isLive = this.#parts.liveness.isLive(node);
       if (isLive && (!isCaughtUp || progress.state !== "Replicate")) return undefined;
       if (isLive) followers.push(replica);
       // A learner does not campaign, so after a restart it has no leader and no other way to wake the group.
@@ -218,10 +210,10 @@ export class Quiescing {
    * live leader.
    */
   wakeRecentlyQuiesced(nowMs: number): void {
-    const { quiesceAfterMs, electionMaxMs } = this.#timing;
-    for (const group of this.#registry.all()) {
+    const { quiesceAfterMs, electionMaxMs } = this.#parts.timing;
+    for (const group of this.#parts.registry.all()) {
       const isRecent = group.quiescence.idleMs(nowMs) < quiesceAfterMs + electionMaxMs;
-      if (isRecent && group.role === "leader") this.#failover.wakeLeader(group);
+      if (isRecent && group.role === "leader") this.#parts.failover.wakeLeader(group);
     }
   }
 
@@ -238,13 +230,13 @@ export class Quiescing {
       group.log.term(core.lastIndex) === message.term;
     // A node's failure is signalled only once, so a follower that quiesced under a suspected leader would
     // never wake.
-    if (isCaughtUp && this.#liveness.isLive(group.leaderNode)) {
+    if (isCaughtUp && this.#parts.liveness.isLive(group.leaderNode)) {
       // A quiesced leader repeats the request with each read that it confirms.
       if (group.quiesced) return;
       if (!group.hasWork) return this.#quiesce(group);
     }
     group.quiescence.decline();
-    this.#scheduler.wake(group);
+    this.#parts.scheduler.wake(group);
   }
 
   /** Called before a message is stepped. Most messages wake the group. */
@@ -255,9 +247,10 @@ export class Quiescing {
     else if (!passiveKinds.has(message.kind)) group.quiescence.noteActivity(nowMs);
     if (!group.quiesced) return;
     if (message.kind === "vote" || message.kind === "preVote") this.#beforeVote(group, message);
-    if (isElection) this.#scheduler.wakeBriefly(group);
-    else if (message.kind === "append" && group.role === "follower") this.#scheduler.wakeToAppend(group);
-    else if (!leavesQuiesced(group, message, flag)) this.#scheduler.wake(group);
+    if (isElection) this.#parts.scheduler.wakeBriefly(group);
+    else if (message.kind === "append" && group.role === "follower")
+      this.#parts.scheduler.wakeToAppend(group);
+    else if (!leavesQuiesced(group, message, flag)) this.#parts.scheduler.wake(group);
   }
 
   /**
@@ -273,7 +266,7 @@ export class Quiescing {
       return;
     }
     const node = group.leaderNode;
-    const lastSeenMs = node === undefined ? undefined : this.#liveness.lastHeartbeatMs(node);
+    const lastSeenMs = node === undefined ? undefined : this.#parts.liveness.lastHeartbeatMs(node);
     if (lastSeenMs !== undefined) core.step({ kind: "contact", nowMs: lastSeenMs });
   }
 }

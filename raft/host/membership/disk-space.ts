@@ -8,50 +8,46 @@ import type { Liveness } from "../liveness/liveness.ts";
 import type { GroupSpaceStatus, WriteLimit } from "../types.ts";
 import type { LeaderTransfer } from "./leader-transfer.ts";
 
+interface GroupDiskSpaceParts {
+  readonly liveness: Liveness;
+  readonly limits: HostLimits;
+  readonly health: Health;
+  readonly transfers: LeaderTransfer;
+  readonly lagLimits: LagLimits;
+}
+
 /**
  * Tracks whether the disks of a group's replicas have space for more writes (R36, R39; ADR 12), and at which
  * rate they accept them (R102, R103; ADR 85).
  */
 export class GroupDiskSpace {
-  readonly #liveness: Liveness;
-  readonly #limits: HostLimits;
-  readonly #health: Health;
-  readonly #transfers: LeaderTransfer;
-  readonly #lagLimits: LagLimits;
+  readonly #parts: GroupDiskSpaceParts;
   /** Groups in which replication to some follower is paused. */
   readonly #pausing: WeakSet<Group> = new WeakSet();
 
-  constructor(parts: {
-    readonly liveness: Liveness;
-    readonly limits: HostLimits;
-    readonly health: Health;
-    readonly transfers: LeaderTransfer;
-    readonly lagLimits: LagLimits;
-  }) {
-    this.#lagLimits = parts.lagLimits;
-    this.#liveness = parts.liveness;
-    this.#limits = parts.limits;
-    this.#health = parts.health;
-    this.#transfers = parts.transfers;
+  constructor(parts: GroupDiskSpaceParts) {
+    this.#parts = parts;
   }
 
   /** The space status of a group that this node leads. Takes constant time while no disk is full. */
   statusOf(group: Group): GroupSpaceStatus {
-    const { ailment } = this.#health;
+    const { ailment } = this.#parts.health;
     const isShort = ailment === "low_space" || ailment === "no_space";
-    if (isShort && this.#transfers.hasSuccessor(group)) return "elsewhere";
-    const lacksQuorum = this.#liveness.anyWithoutSpace && !this.#hasQuorumWithSpace(group);
+    if (isShort && this.#parts.transfers.hasSuccessor(group)) return "elsewhere";
+    const lacksQuorum = this.#parts.liveness.anyWithoutSpace && !this.#hasQuorumWithSpace(group);
     if (ailment === "no_space" || lacksQuorum) return "none";
     return isShort ? "low" : "enough";
   }
 
   get pacedGroups(): number {
-    return this.#lagLimits.size;
+    return this.#parts.lagLimits.size;
   }
 
   get anyLimitsWrites(): boolean {
     return (
-      this.#liveness.anyLimitsWrites || this.pacedGroups > 0 || Number.isFinite(this.#health.writeBytesPerS)
+      this.#parts.liveness.anyLimitsWrites ||
+      this.pacedGroups > 0 ||
+      Number.isFinite(this.#parts.health.writeBytesPerS)
     );
   }
 
@@ -60,14 +56,14 @@ export class GroupDiskSpace {
    * nothing is left behind if faster ones form a quorum, so that one stuck disk does not stop the group.
    */
   writeLimitOf(group: Group): WriteLimit | undefined {
-    let limit = this.#lagLimits.limitOf(group);
+    let limit = this.#parts.lagLimits.limitOf(group);
     // A learner takes a snapshot at its own rate, so writes wait only for its lag (R103), not for its debt.
     for (const id of [...group.conf.voters, ...group.conf.outgoing]) {
       const node = group.members.nodeOf(id);
-      if (node === undefined || !this.#liveness.isLive(node) || !this.#hasSpace(group, id)) continue;
+      if (node === undefined || !this.#parts.liveness.isLive(node) || !this.#hasSpace(group, id)) continue;
       const bytesPerS = this.#rateOf(group, id);
       if (bytesPerS >= (limit?.bytesPerS ?? Number.POSITIVE_INFINITY)) continue;
-      const isTooSlow = id !== group.replica && bytesPerS < this.#limits.pacedBytesPerSMin;
+      const isTooSlow = id !== group.replica && bytesPerS < this.#parts.limits.pacedBytesPerSMin;
       if (!(isTooSlow && this.#hasQuorumWithSpace(group, bytesPerS + 1))) limit = { node, bytesPerS };
     }
     return limit;
@@ -80,7 +76,7 @@ export class GroupDiskSpace {
    */
   pauseFullFollowers(group: Group): void {
     const wasPausing = this.#pausing.has(group);
-    if (!wasPausing && !this.#liveness.anyWithoutSpace && !this.#liveness.anyLimitsWrites) return;
+    if (!wasPausing && !this.#parts.liveness.anyWithoutSpace && !this.#parts.liveness.anyLimitsWrites) return;
     const mayPause = this.#hasQuorumWithSpace(group);
     const mayPauseStalled = this.#hasQuorumWithSpace(group, 1);
     let isPausing = false;
@@ -101,18 +97,18 @@ export class GroupDiskSpace {
     return isQuorum(voters, outgoing, (id) => {
       if (id === group.replica) return true;
       if (this.#rateOf(group, id) < bytesPerSMin) return false;
-      return this.#liveness.isLive(group.members.nodeOf(id)) && this.#hasSpace(group, id);
+      return this.#parts.liveness.isLive(group.members.nodeOf(id)) && this.#hasSpace(group, id);
     });
   }
 
   #rateOf(group: Group, id: ReplicaId): number {
-    if (id === group.replica) return this.#health.writeBytesPerS;
+    if (id === group.replica) return this.#parts.health.writeBytesPerS;
     const node = group.members.nodeOf(id);
-    return node === undefined ? Number.POSITIVE_INFINITY : this.#liveness.writeBytesPerS(node);
+    return node === undefined ? Number.POSITIVE_INFINITY : this.#parts.liveness.writeBytesPerS(node);
   }
 
   #hasSpace(group: Group, id: ReplicaId): boolean {
     const node = group.members.nodeOf(id);
-    return node === undefined || !this.#liveness.isWithoutSpace(node);
+    return node === undefined || !this.#parts.liveness.isWithoutSpace(node);
   }
 }

@@ -49,50 +49,34 @@ interface Sending {
 const stalledMs = 10_000;
 /** Chunks sent per call. Two per acknowledgement let the window fill up. */
 const chunksAtOnce = 2;
+interface SnapshotSenderParts {
+  readonly engine: Engine;
+  readonly transport: Transport;
+  readonly outbox: Pick<Outbox, "add">;
+  readonly clock: Clock;
+  readonly failStop: Pick<FailStop, "guarded">;
+  readonly logger: Logger;
+  readonly limits: HostLimits;
+  readonly boot: string;
+  readonly stats: Pick<HostStats, "snapshotBytesSent">;
+  readonly finished: (group: Group, to: ReplicaId, ok: boolean) => void;
+  /** Called when the rate limiter allows more chunks. It must call `resume`. */
+  readonly resumed: () => void;
+}
+
 /**
  * Streams snapshots to followers whose missing entries were compacted, under a sliding window and a rate
  * limit. The cursor and the snapshot's index are captured together, so that they describe the same state
  * (R4).
  */
 export class SnapshotSender {
-  readonly #engine: Engine;
-  readonly #transport: Transport;
-  readonly #outbox: Pick<Outbox, "add">;
-  readonly #clock: Clock;
-  readonly #failStop: Pick<FailStop, "guarded">;
-  readonly #logger: Logger;
-  readonly #limits: HostLimits;
-  readonly #boot: string;
-  readonly #finished: (group: Group, to: ReplicaId, ok: boolean) => void;
+  readonly #parts: SnapshotSenderParts;
   readonly #sending: Map<string, Sending> = new Map();
   #counter = 0;
   readonly #limiter: RateLimiter;
-  readonly #stats: Pick<HostStats, "snapshotBytesSent">;
 
-  constructor(parts: {
-    readonly engine: Engine;
-    readonly transport: Transport;
-    readonly outbox: Pick<Outbox, "add">;
-    readonly clock: Clock;
-    readonly failStop: Pick<FailStop, "guarded">;
-    readonly logger: Logger;
-    readonly limits: HostLimits;
-    readonly boot: string;
-    readonly stats: Pick<HostStats, "snapshotBytesSent">;
-    readonly finished: (group: Group, to: ReplicaId, ok: boolean) => void;
-    /** Called when the rate limiter allows more chunks. It must call `resume`. */
-    readonly resumed: () => void;
-  }) {
-    this.#engine = parts.engine;
-    this.#transport = parts.transport;
-    this.#outbox = parts.outbox;
-    this.#failStop = parts.failStop;
-    this.#clock = parts.clock;
-    this.#logger = parts.logger;
-    this.#limits = parts.limits;
-    this.#boot = parts.boot;
-    this.#finished = parts.finished;
-    this.#stats = parts.stats;
+  constructor(parts: SnapshotSenderParts) {
+    this.#parts = parts;
     this.#limiter = new RateLimiter(parts, parts.resumed);
   }
 
@@ -119,7 +103,7 @@ export class SnapshotSender {
     this.abort(group, "a newer snapshot replaces it", message.to);
     const ranges = group.machine.snapshotRanges();
     this.#counter += 1;
-    const id = `${this.#boot}:${this.#counter}`;
+    const id = `${this.#parts.boot}:${this.#counter}`;
     const sending: Sending = {
       id,
       group,
@@ -129,8 +113,8 @@ export class SnapshotSender {
       meta,
       ranges,
       takenOver: group.machine.takenOver?.() ?? [],
-      splits: splitsOf(this.#engine, group.group),
-      cursor: this.#engine.cursor(ranges),
+      splits: splitsOf(this.#parts.engine, group.group),
+      cursor: this.#parts.engine.cursor(ranges),
       sequence: 0,
       acked: -1,
       checksum: 0,
@@ -138,14 +122,14 @@ export class SnapshotSender {
       unsent: undefined,
       inFlightBytes: [],
       ackedBytes: 0,
-      aliveMs: this.#clock.nowMs(),
+      aliveMs: this.#parts.clock.nowMs(),
     };
     group.outgoing.begin(message.to, meta.index);
     this.#sending.set(id, sending);
-    this.#logger.info({ group: group.group, to: message.to, index: meta.index }, "sending snapshot");
+    this.#parts.logger.info({ group: group.group, to: message.to, index: meta.index }, "sending snapshot");
     // A follower that has a split applies it during the stream, which it would otherwise reject (R93).
     for (const split of sending.splits)
-      this.#outbox.add(node, group.group, commitNotice(group.replica, message.to, message.term, split));
+      this.#parts.outbox.add(node, group.group, commitNotice(group.replica, message.to, message.term, split));
     this.#pump(sending);
   }
 
@@ -159,20 +143,20 @@ export class SnapshotSender {
   onMessage(message: Exclude<BulkMessage, { kind: "chunk" }>): void {
     const sending = this.#sending.get(message.id);
     if (sending === undefined) return;
-    sending.aliveMs = this.#clock.nowMs();
+    sending.aliveMs = this.#parts.clock.nowMs();
     if (message.kind === "ack") {
       this.#acknowledge(sending, message.sequence);
       this.#pump(sending);
       return;
     }
     if (message.kind === "refused") {
-      this.#logger.info(
+      this.#parts.logger.info(
         { group: sending.group.group, reason: message.reason },
         "follower rejected the snapshot",
       );
     }
     this.#drop(sending);
-    this.#finished(sending.group, sending.to, message.kind === "done");
+    this.#parts.finished(sending.group, sending.to, message.kind === "done");
   }
 
   #acknowledge(sending: Sending, sequence: number): void {
@@ -183,7 +167,7 @@ export class SnapshotSender {
 
   /** Fails stalled streams and resumes the others. */
   tick(): void {
-    const nowMs = this.#clock.nowMs();
+    const nowMs = this.#parts.clock.nowMs();
     for (const sending of [...this.#sending.values()]) {
       // With no chunk in flight, the stream is waiting for the rate limiter or the disk, and has not stalled.
       const isBlocked = typeof sending.unsent === "object" && sending.unsent.isBlocked === true;
@@ -212,13 +196,16 @@ export class SnapshotSender {
 
   #fail(sending: Sending, reason: string): void {
     this.#abort(sending, reason);
-    this.#finished(sending.group, sending.to, false);
+    this.#parts.finished(sending.group, sending.to, false);
   }
 
   /** The next stream starts at the first row again, so the log says what was lost, and why. */
   #abort(sending: Sending, reason: string): void {
     const { group, to, ackedBytes } = sending;
-    this.#logger.info({ group: group.group, to, bytes: ackedBytes, reason }, "stopped sending a snapshot");
+    this.#parts.logger.info(
+      { group: group.group, to, bytes: ackedBytes, reason },
+      "stopped sending a snapshot",
+    );
     this.#drop(sending);
   }
 
@@ -234,13 +221,13 @@ export class SnapshotSender {
    */
   #pump(sending: Sending): void {
     // Send the first chunk alone, so that a snapshot rejected for overlap costs only one chunk.
-    const window = sending.acked < 0 ? 1 : this.#limits.snapshotWindowChunks;
+    const window = sending.acked < 0 ? 1 : this.#parts.limits.snapshotWindowChunks;
     for (let chunks = 0; chunks < chunksAtOnce; chunks++) {
       if (sending.ended || sending.sequence - sending.acked > window || !this.#limiter.mayPass()) return;
       if (sending.unsent === undefined) this.#readNext(sending);
       if (typeof sending.unsent !== "object") return;
       const { bytes, rows, isEnd } = sending.unsent;
-      const result = this.#transport.send(addressOf(sending.node), "bulk", bytes);
+      const result = this.#parts.transport.send(addressOf(sending.node), "bulk", bytes);
       // The transport window is shared, and starts small for a new peer. Keep the chunk until there is space
       // (R28).
       if (result === "window_full") {
@@ -253,7 +240,7 @@ export class SnapshotSender {
       sending.sequence += 1;
       sending.ended = isEnd;
       this.#limiter.spend(bytes.length, rows);
-      this.#stats.snapshotBytesSent += bytes.length;
+      this.#parts.stats.snapshotBytesSent += bytes.length;
     }
   }
 
@@ -261,8 +248,8 @@ export class SnapshotSender {
   #readNext(sending: Sending): void {
     let isLater = false;
     sending.unsent = "reading";
-    sending.cursor.next(this.#limits.sliceRows, this.#limits.snapshotChunkBytes, (page) =>
-      this.#failStop.guarded(() => {
+    sending.cursor.next(this.#parts.limits.sliceRows, this.#parts.limits.snapshotChunkBytes, (page) =>
+      this.#parts.failStop.guarded(() => {
         // A group may need this node for its quorum, and another leader can send the snapshot (R117).
         if (isDamage(page)) return this.#fail(sending, "the store is damaged");
         if (page instanceof Error) throw page;

@@ -18,37 +18,27 @@ interface Duty {
 
 const noGroups: readonly Group[] = [];
 
+interface ApplierParts {
+  readonly engine: Engine;
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly callbacks: CallbackQueue;
+  readonly stats: Pick<HostStats, "entriesApplied">;
+  readonly confChanges: ConfChanges;
+  readonly children: SplitChildren;
+  readonly takeover: MergeTakeover;
+}
+
 /** Applies committed entries to the state machines and passes the results to the proposers. */
 export class Applier {
-  readonly #engine: Engine;
-  readonly #clock: Clock;
+  readonly #parts: ApplierParts;
   readonly #prefetcher: Prefetcher;
-  readonly #callbacks: CallbackQueue;
-  readonly #stats: Pick<HostStats, "entriesApplied">;
-  readonly #confChanges: ConfChanges;
-  readonly #children: SplitChildren;
-  readonly #takeover: MergeTakeover;
   /** The groups that a full turn has passed over, in the order in which they have waited. */
   readonly #passedOver: Set<Group> = new Set();
 
-  constructor(parts: {
-    readonly engine: Engine;
-    readonly clock: Clock;
-    readonly scheduler: Scheduler;
-    readonly callbacks: CallbackQueue;
-    readonly stats: Pick<HostStats, "entriesApplied">;
-    readonly confChanges: ConfChanges;
-    readonly children: SplitChildren;
-    readonly takeover: MergeTakeover;
-  }) {
-    this.#engine = parts.engine;
-    this.#clock = parts.clock;
+  constructor(parts: ApplierParts) {
+    this.#parts = parts;
     this.#prefetcher = new Prefetcher(parts);
-    this.#callbacks = parts.callbacks;
-    this.#stats = parts.stats;
-    this.#confChanges = parts.confChanges;
-    this.#children = parts.children;
-    this.#takeover = parts.takeover;
   }
 
   /**
@@ -64,7 +54,7 @@ export class Applier {
       if (group.closed || group.installing) continue;
       const { committed, readStates } = ready;
       if (committed.length > 0) {
-        tx ??= new OverlayBatch(this.#engine, batch);
+        tx ??= new OverlayBatch(this.#parts.engine, batch);
         if (!this.#applyInMemory(group, committed, tx)) paused = [...paused, group];
       }
       for (const read of readStates) group.reads.confirm(read.context, read.index);
@@ -85,14 +75,14 @@ export class Applier {
 
   /** Applies all `entries` to `tx`, even if that waits for the disk. */
   applyEntries(group: Group, entries: readonly Entry[], tx: OverlayBatch): void {
-    const takeOver = this.#takeover.forBatch(tx);
+    const takeOver = this.#parts.takeover.forBatch(tx);
     for (const entry of entries) this.#applyEntry(group, entry, tx, takeOver);
     this.#checkpoint(group, tx);
   }
 
   /** @returns false if entries remain because the turn is full */
   #applyInMemory(group: Group, entries: readonly Entry[], tx: OverlayBatch): boolean {
-    const takeOver = this.#takeover.forBatch(tx);
+    const takeOver = this.#parts.takeover.forBatch(tx);
     const apply = (entry: Entry): void => this.#applyEntry(group, entry, tx, takeOver);
     const { rest, isTurnFull } = this.#prefetcher.applyInMemory(group, entries, tx, apply);
     if (rest.length < entries.length) {
@@ -100,7 +90,7 @@ export class Applier {
       this.#passedOver.delete(group);
     }
     if (isTurnFull) this.#passedOver.add(group);
-    if (rest.length > 0) group.backlog.postpone(rest, this.#clock.nowMs());
+    if (rest.length > 0) group.backlog.postpone(rest, this.#parts.clock.nowMs());
     else group.core.step({ kind: "applied", index: group.applied });
     return !isTurnFull;
   }
@@ -110,18 +100,18 @@ export class Applier {
     let { conf } = group.log.applied;
     let results: readonly unknown[] = [];
     if (entry.kind === "conf") {
-      results = [this.#confChanges.apply(group, entry, tx)];
+      results = [this.#parts.confChanges.apply(group, entry, tx)];
       conf = group.core.conf;
     } else if (entry.data.length > 0) {
       results = group.machine.apply(entry, tx, takeOver);
-      this.#children.write(group, entry, tx);
+      this.#parts.children.write(group, entry, tx);
     }
     group.log.setApplied({ index: entry.index, term: entry.term, conf });
     // The proposer of a removal is notified only once the removed member is no longer needed (R10).
     const settles = entry.kind === "conf" && group.removalBarrier.pending;
-    group.proposals.applied(entry, results, settles ? group.removalBarrier : this.#callbacks);
+    group.proposals.applied(entry, results, settles ? group.removalBarrier : this.#parts.callbacks);
     group.backlog.noteApplied(entry);
-    this.#stats.entriesApplied += 1;
+    this.#parts.stats.entriesApplied += 1;
   }
 
   /** Adds the group's state and its new applied index to the batch of its entries. */
