@@ -1,7 +1,7 @@
 /**
  * The changes in the meaning of placement's commands and of a charter, each with the cluster version from
- * which it holds. A log entry can be applied long after its release, and must then have the effect that it had
- * on the other replicas. Apply takes the version from placement's replicated row, so all replicas agree.
+ * which it holds. A log entry can be applied long after its release, and must then have the effect that it
+ * had on the other replicas. Apply takes the version from placement's replicated row, so all replicas agree.
  * @module
  */
 

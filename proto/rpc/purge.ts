@@ -6,8 +6,8 @@ import type { ReadRequest } from "./kv.ts";
 import { type ServedCodec, servedCodecOf } from "./served.ts";
 
 /**
- * The RPC with which a router has a shard's leader apply one slice of a purge. A rejection has the same format
- * as for a read.
+ * The RPC with which a router has a shard's leader apply one slice of a purge. A rejection has the same
+ * format as for a read.
  */
 export const purgeMethod = 41;
 
