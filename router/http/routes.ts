@@ -34,7 +34,7 @@ import type { DirectName } from "./request/direct-target.ts";
 import { parseJsonObject } from "./request/json-body.ts";
 import { schemaRef } from "./request/validation.ts";
 import { addRoute, type Endpoint, exchangeOf } from "./server/add-route.ts";
-import type { ChunkedResponse, Exchange } from "./server/exchange.ts";
+import type { ChunkedResponse, Exchange, LongPoll } from "./server/exchange.ts";
 import type { Handler } from "./server/server-exchange.ts";
 import type { Service } from "./server/service.ts";
 
@@ -42,7 +42,7 @@ import type { Service } from "./server/service.ts";
  * A handler that also runs on the fast path.
  * @throws Problem
  */
-type DirectHandler = (exchange: Exchange & ChunkedResponse, body: Uint8Array) => void;
+type DirectHandler = (exchange: Exchange & ChunkedResponse & LongPoll, body: Uint8Array) => void;
 
 export class ApiService implements Service {
   readonly #directHandlers: Readonly<Record<DirectName, DirectHandler>>;
@@ -84,12 +84,12 @@ export class ApiService implements Service {
       batch: (exchange, body) => serveBatch(exchange, body, context),
       multiplex: (exchange, body) => serveMultiplex(exchange, body, multiplexing, inner),
       leaseRenewal: (exchange) => leases.renew(exchange),
+      reservations: (exchange, body) => serveReservation(exchange, body, options),
       routes: (exchange) => serveRouteTable(exchange, cache),
       readyz: (exchange) => pages.readyz(exchange),
     };
     this.#handlers = {
       ...this.#directHandlers,
-      reservations: (exchange, body) => serveReservation(exchange, body, options),
       addresses: (exchange) => serveAddresses(exchange, cache),
       watch: (exchange) => this.#watch.serve(exchange, new ResponseOutput(exchange, clock)),
       history: (exchange) => serveHistory(exchange, context),
@@ -129,7 +129,7 @@ export class ApiService implements Service {
    * The fast path calls the handlers of its routes directly.
    * @throws Problem
    */
-  serveFastPath(exchange: Exchange & ChunkedResponse, body: Uint8Array): void {
+  serveFastPath(exchange: Exchange & ChunkedResponse & LongPoll, body: Uint8Array): void {
     this.#directHandlers[exchange.target.name as DirectName](exchange, body);
   }
 

@@ -14,7 +14,7 @@ import { isUnconnected } from "./platform.ts";
 const unreadBytesMax = 64 * 1024;
 /** The routes of the server's fast path. */
 const fastPath =
-  /\/v1(?:\/ks\/[^/?]+)?\/(?:kv|txn|batch|scan|count|leases|multiplex|routes)(?:[/?]|$)|\/readyz$/;
+  /\/v1(?:\/ks\/[^/?]+)?\/(?:kv|txn|batch|scan|count|leases|multiplex|reservations|routes)(?:[/?]|$)|\/readyz$/;
 
 /**
  * Does not follow redirects.

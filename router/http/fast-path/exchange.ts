@@ -1,7 +1,13 @@
 import { STATUS_CODES } from "node:http";
 import type { Clock } from "#runtime";
 import type { Target } from "../request/target.ts";
-import { type ChunkedResponse, Exchange, type ExchangeOptions, type OpenStream } from "../server/exchange.ts";
+import {
+  type ChunkedResponse,
+  Exchange,
+  type ExchangeOptions,
+  type LongPoll,
+  type OpenStream,
+} from "../server/exchange.ts";
 import type { ParsedFields } from "./head-parser.ts";
 
 /** How long a connection may be idle between requests. */
@@ -21,7 +27,7 @@ export interface ExchangeOwner {
 }
 
 /** An exchange on the fast path. It serialises its own response, to the same bytes as node:http would. */
-export class FastExchange extends Exchange implements ChunkedResponse, OpenStream {
+export class FastExchange extends Exchange implements ChunkedResponse, LongPoll, OpenStream {
   /** What is ready of the serialised response and has not been sent: Latin-1 text, and large bodies. */
   unsent: readonly (string | Uint8Array)[] = nothing;
   /** The size of `unsent`. */
@@ -52,7 +58,7 @@ export class FastExchange extends Exchange implements ChunkedResponse, OpenStrea
     this.bytes = 0;
   }
 
-  protected override get isDisconnected(): boolean {
+  override get isDisconnected(): boolean {
     return this.#owner.isDisconnected();
   }
 
@@ -86,6 +92,20 @@ export class FastExchange extends Exchange implements ChunkedResponse, OpenStrea
     else this.#shared.streams.add(this);
     this.checkToken();
     this.#owner.onResponse(this, bytes);
+  }
+
+  disconnectOnRevocation(): void {
+    this.isLongPoll = true;
+    this.complete();
+    if (this.isDisconnected) return;
+    this.#shared.streams.add(this);
+    // The token may have been revoked since the request was authenticated.
+    this.checkToken();
+  }
+
+  override release(): void {
+    super.release();
+    if (this.isLongPoll) this.#shared.streams.delete(this);
   }
 
   /** A response in parts is a stream, which ends with its token (R83). */

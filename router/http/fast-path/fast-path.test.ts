@@ -349,6 +349,27 @@ it("R76, R78: the fast path passes on the time of a read and the action of a wri
 
 // node:http discards bytes that arrive in the same chunk as such a request, so the next response cannot be
 // compared.
+it("a reservation keeps the fast path, and one whose client has gone is released", async () => {
+  const { fixture, talk, dial } = await serve();
+  const granted = { state: "granted", waited: true } as const;
+  const body = JSON.stringify({ id: "0123456789abcdef", keys: [{ key: "k" }], ttl: "2s" });
+  const request = post("/v1/reservations", body, "application/json");
+  fixture.reservations.reserve = (_intent, done) => void setImmediate(() => done(granted));
+  expect(await talk([request, last])).toContain(JSON.stringify(granted));
+  expect(readByNode).toBe(0);
+
+  const release = vi.spyOn(fixture.reservations, "release");
+  const grants: (() => void)[] = [];
+  fixture.reservations.reserve = (_intent, done) => void grants.push(() => done(granted));
+  const socket = dial().on("error", () => {});
+  socket.write(request);
+  await vi.waitFor(() => expect(grants).toHaveLength(1));
+  socket.resetAndDestroy();
+  await pause(200);
+  grants[0]?.();
+  expect(release).toHaveBeenCalledWith("0123456789abcdef");
+});
+
 it("an upgrade to HTTP/2 is ignored", async () => {
   const { fixture, talk } = await serve();
   const offer = "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQ\r\n";

@@ -15,6 +15,7 @@ const names = [
   "leases",
   "lease",
   "leaseRenewal",
+  "reservations",
   "routes",
   "readyz",
 ] as const;

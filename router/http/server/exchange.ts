@@ -68,6 +68,13 @@ export interface ChunkedResponse {
   sendChunk(head: string, pieces: readonly Uint8Array[], isFinal: boolean): void;
 }
 
+/** An exchange that can wait on purpose, under fastify and on the fast path. */
+export interface LongPoll {
+  readonly isDisconnected: boolean;
+  /** Registers a long-lived request. It ends if its token loses a permission, and is not logged as slow. */
+  disconnectOnRevocation(): void;
+}
+
 /** The headers of a request. */
 export interface RequestFields {
   /** Keyed by lower-case name. */

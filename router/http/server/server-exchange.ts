@@ -8,6 +8,7 @@ import {
   type ChunkedResponse,
   Exchange,
   type ExchangeOptions,
+  type LongPoll,
   type OpenStream,
   type RequestFields,
 } from "./exchange.ts";
@@ -29,7 +30,7 @@ export const clientEndedText = "the client has closed its side of the connection
 export type Handler<Body = Uint8Array> = (exchange: ServerExchange, body: Body) => void | Promise<void>;
 
 /** An exchange that is served through node:http and fastify. Unlike one on the fast path, it can stream. */
-export class ServerExchange extends Exchange implements ChunkedResponse, OpenStream {
+export class ServerExchange extends Exchange implements ChunkedResponse, LongPoll, OpenStream {
   request: IncomingMessage;
   response: ServerResponse;
   authorization: string | undefined = undefined;
@@ -82,7 +83,7 @@ export class ServerExchange extends Exchange implements ChunkedResponse, OpenStr
     this.admit(body instanceof Uint8Array ? body.length : 0, start, this.clock.nowMs());
   }
 
-  protected override get isDisconnected(): boolean {
+  override get isDisconnected(): boolean {
     return this.response.destroyed;
   }
 
@@ -102,7 +103,6 @@ export class ServerExchange extends Exchange implements ChunkedResponse, OpenStr
     return true;
   }
 
-  /** Registers a long-lived request. It ends if its token loses a permission, and is not logged as slow. */
   disconnectOnRevocation(): void {
     this.isLongPoll = true;
     this.complete();

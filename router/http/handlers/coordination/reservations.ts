@@ -5,7 +5,7 @@ import { rejectConditions } from "../../request/conditions.ts";
 import { readRequest } from "../../request/data-request.ts";
 import { parseJsonObject } from "../../request/json-body.ts";
 import { readReservation } from "../../request/reservation.ts";
-import type { ServerExchange } from "../../server/server-exchange.ts";
+import type { Exchange, LongPoll } from "../../server/exchange.ts";
 import type { Backend } from "../../server/service.ts";
 import { problemOf } from "../failures.ts";
 import { resultFields } from "../results.ts";
@@ -18,7 +18,7 @@ const valueBytesMax = 16 * 1024;
  * read the keys, which saves the holder a round trip while all others wait.
  * @throws Problem if the request is invalid
  */
-export function serveReservation(exchange: ServerExchange, body: Uint8Array, backend: Backend): void {
+export function serveReservation(exchange: Exchange & LongPoll, body: Uint8Array, backend: Backend): void {
   const { router, cache } = backend;
   const { keyspace, timeoutMs } = readRequest(exchange);
   rejectConditions(exchange.headers);
@@ -35,7 +35,7 @@ export function serveReservation(exchange: ServerExchange, body: Uint8Array, bac
 }
 
 function reserve(
-  exchange: ServerExchange,
+  exchange: Exchange & LongPoll,
   { router, services }: Backend,
   { reads, ...intent }: ReturnType<typeof readReservation>,
   keyspace: string,
@@ -57,7 +57,7 @@ function reserve(
   exchange.disconnectOnRevocation();
   services.reservations.reserve(request, (outcome) => {
     if (outcome.state !== "granted") return respond(outcome);
-    if (exchange.response.destroyed) {
+    if (exchange.isDisconnected) {
       free();
       return services.reservations.release(id);
     }
