@@ -64,13 +64,18 @@ function pin<T>(
 describe("messages and commands keep their bytes and their optional fields", () => {
   const context = { expectedConfVersion: 3, replicas: [{ replicaId: 1, nodeId: 2 }] };
   const register = { routes: { term: 2, sequence: 9 }, settingsVersion: 4, supports: 5 };
-  pin("conf context", [context], proto.encodeConfContext, proto.decodeConfContext);
-  pin("node report", samples.nodeReports, proto.encodeNodeReport, proto.decodeNodeReport);
-  pin("report reply", samples.reportReplies, proto.encodeReportReply, proto.decodeReportReply);
-  pin("register request", [register], proto.encodeRegisterRequest, proto.decodeRegisterRequest);
-  pin("register reply", samples.registerReplies, proto.encodeRegisterReply, proto.decodeRegisterReply);
-  pin("join request", samples.joinRequests, proto.encodeJoinRequest, proto.decodeJoinRequest);
-  pin("join reply", samples.joinReplies, proto.encodeJoinReply, proto.decodeJoinReply);
+  pin("conf context", [context], proto.confContextCodec.encode, proto.confContextCodec.decode);
+  pin("node report", samples.nodeReports, proto.nodeReportCodec.encode, proto.nodeReportCodec.decode);
+  pin("report reply", samples.reportReplies, proto.reportReplyCodec.encode, proto.reportReplyCodec.decode);
+  pin("register request", [register], proto.registerRequestCodec.encode, proto.registerRequestCodec.decode);
+  pin(
+    "register reply",
+    samples.registerReplies,
+    proto.registerReplyCodec.encode,
+    proto.registerReplyCodec.decode,
+  );
+  pin("join request", samples.joinRequests, proto.joinRequestCodec.encode, proto.joinRequestCodec.decode);
+  pin("join reply", samples.joinReplies, proto.joinReplyCodec.encode, proto.joinReplyCodec.decode);
   pin("command", samples.commands, encodeCommand, decodeCommand);
 });
 

@@ -3,21 +3,21 @@ import {
   type AdminResponse,
   type ApiType,
   adminMethod,
-  decodeAdminRequest,
-  decodeNodeReport,
-  decodeRegisterRequest,
+  adminRequestCodec,
+  adminResponseCodec,
   encode,
-  encodeAdminResponse,
-  encodeRegisterReply,
-  encodeReportReply,
   type NodeId,
   type NodeStatus,
   nodeOf,
+  nodeReportCodec,
   placementGroup,
   placementMethods,
   type ReplicaDescriptor,
   type RouteNode,
   type RouteTable,
+  registerReplyCodec,
+  registerRequestCodec,
+  reportReplyCodec,
   type Settings,
   scrubMethod,
   scrubReplyCodec,
@@ -298,19 +298,19 @@ export class Placement {
     if (node === undefined) return;
     const receivedMs = this.#parts.clock.nowMs();
     this.#reports.add(from.address, body.length, () => {
-      const response = this.#leader?.onReport(from, node, decodeNodeReport(body), receivedMs);
-      reply(encodeReportReply(response ?? this.#redirect()));
+      const response = this.#leader?.onReport(from, node, nodeReportCodec.decode(body), receivedMs);
+      reply(reportReplyCodec.encode(response ?? this.#redirect()));
     });
   }
 
   #onRegister(from: Sender, body: Uint8Array, reply: (body: Uint8Array) => void): void {
-    const request = decodeRegisterRequest(body);
-    reply(encodeRegisterReply(this.#leader?.onRegister(from, request) ?? this.#redirect()));
+    const request = registerRequestCodec.decode(body);
+    reply(registerReplyCodec.encode(this.#leader?.onRegister(from, request) ?? this.#redirect()));
   }
 
   #onAdmin(body: Uint8Array, reply: (body: Uint8Array) => void): void {
-    const request = decodeAdminRequest(body);
-    const respond = (response: AdminResponse): void => reply(encodeAdminResponse(response));
+    const request = adminRequestCodec.decode(body);
+    const respond = (response: AdminResponse): void => reply(adminResponseCodec.encode(response));
     const redirect = (): void => respond(this.#redirect());
     const leader = this.#leader;
     if (leader === undefined) return redirect();

@@ -394,17 +394,11 @@ export {
   placementTypes,
   type VersionedSettings,
 } from "./placement/common.ts";
-export {
-  type ConfContext,
-  decodeConfContext,
-  encodeConfContext,
-  replicasOfConf,
-} from "./placement/conf-change.ts";
+export { type ConfContext, confContextCodec, replicasOfConf } from "./placement/conf-change.ts";
 export {
   type Candidate,
   type Charter,
-  decodeCharter,
-  encodeCharter,
+  charterCodec,
   type Founder,
   type FoundingPoll,
   type FoundingTerms,
@@ -413,26 +407,18 @@ export { indivisibilityFields, indivisibilityOf, indivisibilityTexts } from "./p
 export {
   type DamageNotice,
   damageReasonLengthMax,
-  decodeJoinReply,
-  decodeJoinRequest,
-  decodeRegisterReply,
-  decodeRegisterRequest,
-  encodeJoinReply,
-  encodeJoinRequest,
-  encodeRegisterReply,
-  encodeRegisterRequest,
   type JoinReply,
   type JoinRequest,
+  joinReplyCodec,
+  joinRequestCodec,
   type RegisterReply,
   type RegisterRequest,
+  registerReplyCodec,
+  registerRequestCodec,
 } from "./placement/join.ts";
 export {
   conditionIn,
   type DeletedEdge,
-  decodeNodeReport,
-  decodeReportReply,
-  encodeNodeReport,
-  encodeReportReply,
   type HistoryBucket,
   type HistoryReport,
   type HistoryShape,
@@ -445,11 +431,13 @@ export {
   type NodeInfo,
   type NodeReport,
   type NodeStatus,
+  nodeReportCodec,
   type Order,
   type PeerReport,
   type ReplicaCpu,
   type ReplicaReport,
   type ReportReply,
+  reportReplyCodec,
   type ShardClocks,
   type ShardRates,
   type Slowness,
@@ -462,10 +450,8 @@ export {
   type AdminRequest,
   type AdminResponse,
   adminMethod,
-  decodeAdminRequest,
-  decodeAdminResponse,
-  encodeAdminRequest,
-  encodeAdminResponse,
+  adminRequestCodec,
+  adminResponseCodec,
 } from "./rpc/admin.ts";
 export {
   type Change,
@@ -473,9 +459,8 @@ export {
   type ChangesResult,
   type CommitId,
   changesMethod,
-  decodeChangesRequest,
+  changesRequestCodec,
   decodeChangesResult,
-  encodeChangesRequest,
   encodeChangesResult,
   type Position,
   progressEveryMs,
@@ -488,8 +473,7 @@ export {
   type CutResult,
   type CutStep,
   cutMethod,
-  decodeCutRequest,
-  encodeCutRequest,
+  cutRequestCodec,
   readCutResponse,
 } from "./rpc/cut.ts";
 export {
@@ -503,10 +487,9 @@ export {
 } from "./rpc/diagnosis.ts";
 export {
   appendOpenedDump,
-  decodeDumpPageRequest,
   dumpIdleMs,
   dumpMethods,
-  encodeDumpPageRequest,
+  dumpPageRequestCodec,
   readOpenedDump,
 } from "./rpc/dump.ts";
 export {
@@ -534,13 +517,11 @@ export {
   type WriteResult,
 } from "./rpc/kv.ts";
 export {
-  decodeMonitorRequest,
-  decodeNodeView,
-  encodeMonitorRequest,
-  encodeNodeView,
   type MonitorRequest,
   monitorMethod,
+  monitorRequestCodec,
   type NodeView,
+  nodeViewCodec,
 } from "./rpc/monitor.ts";
 export {
   type Compaction,
@@ -578,28 +559,18 @@ export {
   relayStatus,
 } from "./rpc/relay.ts";
 export {
-  decodeExclusion,
-  decodeReservationRequest,
   decodeReservationResult,
   type Exclusion,
-  encodeExclusion,
-  encodeReservationRequest,
   encodeReservationResult,
+  exclusionCodec,
   type ReservationRequest,
   type ReservationResult,
   reservationLimits,
   reservationMethods,
+  reservationRequestCodec,
 } from "./rpc/reservations.ts";
 export {
   compareRouteVersions,
-  decodeRouteDelta,
-  decodeRoutePage,
-  decodeRouteRequest,
-  decodeRouteTable,
-  encodeRouteDelta,
-  encodeRoutePage,
-  encodeRouteRequest,
-  encodeRouteTable,
   noRouteVersion,
   type Route,
   type RouteDelta,
@@ -610,8 +581,12 @@ export {
   type RouteTable,
   type RouteVersion,
   routeBytes,
+  routeDeltaCodec,
   routePageBytes,
+  routePageCodec,
+  routeRequestCodec,
   routesMethod,
+  routeTableCodec,
   smallTableRoutesMax,
 } from "./rpc/routes.ts";
 export {
@@ -638,10 +613,8 @@ export {
 export {
   type CacheRequest,
   type CacheResponse,
-  decodeCacheRequest,
-  decodeCacheResponse,
-  encodeCacheRequest,
-  encodeCacheResponse,
+  cacheRequestCodec,
+  cacheResponseCodec,
   sharedCacheMethod,
 } from "./rpc/shared-cache.ts";
 export {

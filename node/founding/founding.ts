@@ -2,11 +2,9 @@ import {
   type Candidate,
   type Charter,
   type ClusterId,
-  decodeJoinReply,
-  decodeJoinRequest,
-  encodeJoinReply,
-  encodeJoinRequest,
   type FoundingPoll,
+  joinReplyCodec,
+  joinRequestCodec,
   tryDecode,
 } from "#proto";
 import type { Cancel, Clock, Random } from "#runtime";
@@ -80,7 +78,7 @@ export class Founding {
 
   start(): void {
     this.#parts.joins.serve((_from, body, reply) => {
-      const request = tryDecode(decodeJoinRequest, body);
+      const request = tryDecode(joinRequestCodec.decode, body);
       if (request?.kind !== "probe") return;
       if (request.poll === undefined) this.#onProbe();
       else this.#onPoll(request.poll, reply);
@@ -107,7 +105,7 @@ export class Founding {
       ...(isClosing ? { isClosing } : {}),
     };
     // Members of every build respond to a probe, and ignore the poll in it.
-    const stopListening = joins.request(encodeJoinRequest({ kind: "probe", poll }), (response) => {
+    const stopListening = joins.request(joinRequestCodec.encode({ kind: "probe", poll }), (response) => {
       if (response.kind === "answer") this.#onResponse(round, response.body);
     });
     const round: Round = { token: poll.round, isClosing, responses: new Map(), stopListening };
@@ -116,7 +114,7 @@ export class Founding {
   }
 
   #onResponse(round: Round, body: Uint8Array): void {
-    const reply = tryDecode(decodeJoinReply, body);
+    const reply = tryDecode(joinReplyCodec.decode, body);
     if (reply === undefined) return;
     if (reply.kind !== "candidate") return this.#onCluster(reply.clusterId);
     const { nonce } = reply.candidate;
@@ -204,7 +202,7 @@ export class Founding {
     const respond = (): void => {
       const bound = this.#isBound ? this.#pledge : this.#proposal?.charter;
       const boundTo = bound === undefined ? {} : { boundTo: clusterIdOf(bound) };
-      reply(encodeJoinReply({ kind: "candidate", round, candidate: this.#parts.self, ...boundTo }));
+      reply(joinReplyCodec.encode({ kind: "candidate", round, candidate: this.#parts.self, ...boundTo }));
     };
     if (proposal !== undefined && this.#canPledge(proposal)) this.#pledgeTo(proposal, respond);
     else respond();

@@ -2,9 +2,8 @@ import { charterOfBootstrap, unwrapIdentity } from "#legacy";
 import {
   type Charter,
   type ClusterId,
-  decodeCharter,
+  charterCodec,
   encode,
-  encodeCharter,
   FieldReader,
   metaTags,
   type NodeId,
@@ -82,7 +81,7 @@ export function decodeIdentity(value: Uint8Array): Identity {
   const base = { cluster: f.text(), name: f.text(), nonce: f.text() };
   if (kind === "joining") {
     const seen = f.optional((r) => r.boolean()) === true ? ({ hasSeenCluster: true } as const) : {};
-    const pledge = f.optional((r) => decodeCharter(r.bytes()));
+    const pledge = f.optional((r) => charterCodec.decode(r.bytes()));
     return { kind, ...base, ...seen, ...(pledge === undefined ? {} : { pledge }) };
   }
   const clusterId = f.text();
@@ -90,7 +89,7 @@ export function decodeIdentity(value: Uint8Array): Identity {
   const bootstrap = f.optional((r) => r.any());
   const clusterVersion = f.optional((r) => r.integer(1)) ?? 1;
   const leftBehindBy = f.optional((r) => r.text());
-  const stored = f.optional((r) => decodeCharter(r.bytes()));
+  const stored = f.optional((r) => charterCodec.decode(r.bytes()));
   const charter =
     bootstrap === undefined ? stored : charterOfBootstrap(bootstrap, { ...base, clusterVersion });
   const resets = f.optional((r) => ({ count: r.integer(1), replicaIdMin: r.integer(1) }));
@@ -132,7 +131,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
     charter === undefined || resets === undefined,
     "a reset removes the charter, or its record would be lost (R105)",
   );
-  if (charter !== undefined) fields.push(encodeCharter(charter));
+  if (charter !== undefined) fields.push(charterCodec.encode(charter));
   if (resets !== undefined) fields.push(null, resets.count, resets.replicaIdMin);
   return encode(fields);
 }

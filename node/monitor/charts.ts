@@ -5,8 +5,8 @@ import {
   diagnosisCodecs as codecs,
   type DiagnosisRequest,
   diagnosisMethod,
-  encodeMonitorRequest,
   monitorMethod,
+  monitorRequestCodec,
   nodeOf,
   type RouteNode,
   type SampleSeries,
@@ -59,7 +59,7 @@ export class Charts {
     const startMs = Math.floor(this.#options.clock.wallMicros() / 1_000) - windowMs - sampleIntervalMs;
     const afterMs = Math.max(query.afterMs, startMs);
     const isWanted = ({ name }: { readonly name: string }): boolean => name === (only ?? name);
-    const body = encodeMonitorRequest({ kind: "activity", afterMs });
+    const body = monitorRequestCodec.encode({ kind: "activity", afterMs });
     const question = { method: monitorMethod, body, decode: codecs.activity.decode };
     this.#peers.all((peers) =>
       this.#peers.gather(peers.filter(isWanted), question, ({ found, missing }) => {

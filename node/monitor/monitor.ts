@@ -1,14 +1,12 @@
 import {
   type ApiType,
   diagnosisCodecs as codecs,
-  decodeMonitorRequest,
-  decodeNodeView,
   diagnosisMethod,
-  encodeMonitorRequest,
-  encodeNodeView,
   type MonitorRequest,
   monitorMethod,
+  monitorRequestCodec,
   type NodeView,
+  nodeViewCodec,
   placementGroup,
   type RouteNode,
   topReportCodec,
@@ -75,12 +73,12 @@ export class Monitor implements ClusterMonitor {
       else reply(codecs.slowRequests.encode({ requests: options.slowLog?.recent ?? [] }));
     });
     options.service.rpc.serve(monitorMethod, (_from, body, reply) => {
-      const request = decodeMonitorRequest(body);
+      const request = monitorRequestCodec.decode(body);
       if (request.kind === "activity")
         return reply(codecs.activity.encode({ samples: log.after(request.afterMs) }));
       if (request.kind === "top") return reply(topReportCodec.encode(this.#topLog.report()));
       const view = options.localView();
-      if (view !== undefined) reply(encodeNodeView(summarise(view)));
+      if (view !== undefined) reply(nodeViewCodec.encode(summarise(view)));
     });
   }
 
@@ -128,7 +126,7 @@ export class Monitor implements ClusterMonitor {
   views(done: (views: ApiType<"Views">) => void): void {
     this.#peers.gather(
       this.#peers.nodes(),
-      questionOf({ kind: "view" }, decodeNodeView),
+      questionOf({ kind: "view" }, nodeViewCodec.decode),
       ({ found, missing }) => {
         const own = this.#options.localView();
         const views = [...(own === undefined ? [] : [summarise(own)]), ...found.map(([, view]) => view)];
@@ -148,7 +146,7 @@ export class Monitor implements ClusterMonitor {
 }
 
 function questionOf<T>(request: MonitorRequest, decode: Question<T>["decode"]): Question<T> {
-  return { method: monitorMethod, body: encodeMonitorRequest(request), decode };
+  return { method: monitorMethod, body: monitorRequestCodec.encode(request), decode };
 }
 
 function summarise({ node, nodes, groups }: ApiType<"LocalView">): NodeView {

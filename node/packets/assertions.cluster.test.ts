@@ -4,7 +4,7 @@ import {
   changesMethod,
   decodeChangesResult,
   encodeChangesResult,
-  encodeJoinRequest,
+  joinRequestCodec,
   kvMethods,
   noBytes,
 } from "#proto";
@@ -93,7 +93,7 @@ describe("R40, R108: no assertion fails because of", () => {
   it("an invalid address in a subject or a message", () => {
     const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" });
     const tap = new Wiretap(cluster);
-    const probe = Buffer.concat([Buffer.of(1, 8, 1, 0, 0, 0, 0), encodeJoinRequest({ kind: "probe" })]);
+    const probe = Buffer.concat([Buffer.of(1, 8, 1, 0, 0, 0, 0), joinRequestCodec.encode({ kind: "probe" })]);
     tap.send("kvorum.test.join.no!address", probe);
     tap.send("kvorum.test.1.no!address", Buffer.from("\x02\x00\x05other"));
     cluster.clock.advance(10);

@@ -1,7 +1,7 @@
 // @module-tag slow
 import { afterAll, describe, expect, it } from "vitest";
 import { encodePlacementCommand } from "#placement";
-import { encodeConfContext, placementGroup, tiles } from "#proto";
+import { confContextCodec, placementGroup, tiles } from "#proto";
 import type { OpOutcome } from "#router/routing";
 import { type Random, seededRandom } from "#runtime";
 import { Cluster } from "../testing/recovery.ts";
@@ -107,7 +107,10 @@ describe("two of three nodes permanently lost", () => {
     const { nodeId } = c.node(left);
     const own = replicas.find((replica) => replica.nodeId === nodeId)?.replicaId ?? 0;
     const site = { replicaId: 999, nodeId: c.node(leader).nodeId };
-    const context = encodeConfContext({ expectedConfVersion: epoch?.confVersion ?? 0, replicas: [site] });
+    const context = confContextCodec.encode({
+      expectedConfVersion: epoch?.confVersion ?? 0,
+      replicas: [site],
+    });
     const changes = [{ kind: "voter", id: site.replicaId } as const, { kind: "remove", id: own } as const];
     const outcomes: unknown[] = [];
     host.proposeConfChange(group, { transition: "explicit", changes, context }, (outcome) =>

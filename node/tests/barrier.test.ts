@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 import {
-  decodeJoinReply,
   emptyTxn,
-  encodeJoinRequest,
   type JoinReply,
+  joinReplyCodec,
+  joinRequestCodec,
   previousClusterVersion,
   supportedClusterVersion,
 } from "#proto";
@@ -148,8 +148,8 @@ describe("R141: a cluster below the previous release's version", () => {
     });
     c.clock.advance(100);
     let reply: JoinReply | undefined;
-    joins.request(encodeJoinRequest({ kind: "router", supports: oldVersion }), (response) => {
-      if (response.kind === "answer") reply = decodeJoinReply(response.body);
+    joins.request(joinRequestCodec.encode({ kind: "router", supports: oldVersion }), (response) => {
+      if (response.kind === "answer") reply = joinReplyCodec.decode(response.body);
     });
     c.until("a reply", () => reply !== undefined);
     expect(reply).toMatchObject({ kind: "refused", detail: expect.stringContaining("start a newer build") });

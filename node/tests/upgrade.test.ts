@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import {
   addressOf,
-  decodeJoinReply,
   encode,
+  joinReplyCodec,
   placementMethods,
   previousClusterVersion,
   supportedClusterVersion,
@@ -207,7 +207,7 @@ it("R58: the version waits for an older router, which afterwards cannot join", (
       const joins = new JoinExchange(parts);
       joins.request(encode(["router", older]), (response) => {
         joins.close();
-        if (response.kind === "answer") done(decodeJoinReply(response.body).kind);
+        if (response.kind === "answer") done(joinReplyCodec.decode(response.body).kind);
       });
     });
   register();

@@ -1,21 +1,21 @@
 import {
   addressOf,
+  confContextCodec,
   damageReasonLengthMax,
-  decodeReportReply,
   defaultSettings,
-  encodeConfContext,
-  encodeNodeReport,
   type GroupId,
   type MergedInto,
   type NodeId,
   type NodeStatus,
   nodeOf,
+  nodeReportCodec,
   type Order,
   ProtocolError,
   placementGroup,
   placementMethods,
   type ReplicaReport,
   type ReportReply,
+  reportReplyCodec,
   type Settings,
   type Tier,
 } from "#proto";
@@ -192,7 +192,7 @@ export class Agent {
     this.#sequence += 1;
     const sequence = this.#sequence;
     const { replicas, removed } = this.#reporter.collect(base === undefined);
-    const body = encodeNodeReport({
+    const body = nodeReportCodec.encode({
       sequence,
       baseTerm: base?.term ?? 0,
       baseSequence: base?.sequence ?? 0,
@@ -274,7 +274,7 @@ export class Agent {
 
   #decode(from: NodeId, body: Uint8Array): ReportReply | undefined {
     try {
-      return decodeReportReply(body);
+      return reportReplyCodec.decode(body);
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       this.#parts.logger.warn({ from, err: error }, "dropped a malformed report reply");
@@ -335,7 +335,7 @@ export class Agent {
       case "conf": {
         const { changes, joint, context } = order.change;
         const transition = joint ? "explicit" : "auto";
-        const change = { transition, changes, context: encodeConfContext(context) } as const;
+        const change = { transition, changes, context: confContextCodec.encode(context) } as const;
         host.proposeConfChange(order.group, change, (outcome) => {
           const { group } = order;
           this.#parts.logger.info({ group, changes, outcome: outcome.kind }, "proposed a membership change");

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { encodeJoinReply } from "#proto";
+import { joinReplyCodec } from "#proto";
 import { VirtualClock } from "#runtime";
 import type { JoinResponse } from "#transport";
 import { probeCluster } from "./join.ts";
@@ -11,7 +11,7 @@ function probe(fates: readonly ("nobody" | "silence" | number)[]): {
 } {
   const clock = new VirtualClock();
   const open = new Set<(response: JoinResponse) => void>();
-  const body = encodeJoinReply({ kind: "member", clusterId: "c1" });
+  const body = joinReplyCodec.encode({ kind: "member", clusterId: "c1" });
   let sent = 0;
   const request = (_body: Uint8Array, onResponse: (response: JoinResponse) => void) => {
     const fate = fates[sent++];

@@ -4,12 +4,10 @@ import {
   buildTooOldError,
   type ClusterId,
   type DamageNotice,
-  decodeJoinReply,
-  decodeJoinRequest,
-  encodeJoinReply,
-  encodeJoinRequest,
   type JoinReply,
   type JoinRequest,
+  joinReplyCodec,
+  joinRequestCodec,
   type NodeId,
   ProtocolError,
   previousClusterVersion,
@@ -44,7 +42,7 @@ export interface JoinMember {
 /** Responds to probes and to the join requests of nodes and routers. */
 export function serveJoins(joins: Pick<JoinExchange, "serve">, member: JoinMember): void {
   joins.serve((from, body, replyBytes) => {
-    const reply = (response: JoinReply): void => replyBytes(encodeJoinReply(response));
+    const reply = (response: JoinReply): void => replyBytes(joinReplyCodec.encode(response));
     const request = readRequest(member, from, body);
     if (request !== undefined) handleJoin(member, from, request, reply);
   });
@@ -52,7 +50,7 @@ export function serveJoins(joins: Pick<JoinExchange, "serve">, member: JoinMembe
 
 function readRequest(member: JoinMember, from: Address, body: Uint8Array): JoinRequest | undefined {
   try {
-    return decodeJoinRequest(body);
+    return joinRequestCodec.decode(body);
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error;
     member.logger.warn({ from, err: error }, "dropped a malformed join request");
@@ -145,7 +143,7 @@ export function probeClusterIds(
   joins: JoinDependencies["joins"],
   onCluster: (from: Address, cluster: ClusterId) => void,
 ): Cancel {
-  const stop = joins.request(encodeJoinRequest({ kind: "probe" }), (response) => {
+  const stop = joins.request(joinRequestCodec.encode({ kind: "probe" }), (response) => {
     const reply = response.kind === "answer" ? readReply(response.body) : undefined;
     if (response.kind === "answer" && reply !== undefined) onCluster(response.from, reply.clusterId);
   });
@@ -255,7 +253,7 @@ function requestRepeatedly(
   timeoutMs: number,
   { firstRetryMs = retryMs, ...on }: Repetition,
 ): Cancel {
-  const body = encodeJoinRequest(request);
+  const body = joinRequestCodec.encode(request);
   let untilMs = clock.nowMs() + timeoutMs;
   const backoff = { minMs: firstRetryMs, maxMs: retryMs };
   let doublings = 0;
@@ -304,6 +302,6 @@ function requestRepeatedly(
 }
 
 function readReply(body: Uint8Array): MemberReply | undefined {
-  const reply = tryDecode(decodeJoinReply, body);
+  const reply = tryDecode(joinReplyCodec.decode, body);
   return reply?.kind === "candidate" ? undefined : reply;
 }

@@ -3,11 +3,11 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   compareRouteVersions,
-  decodeRouteDelta,
   type GroupId,
   noRouteVersion,
   type Route,
   type RouteDelta,
+  routeDeltaCodec,
   routePageBytes,
 } from "#proto";
 import { VirtualClock } from "#runtime";
@@ -87,7 +87,7 @@ it("R28: a subscriber catches up in limited deltas, while routes change and delt
       publisher.onVersionReported("2", remote.version);
       for (const body of sent.splice(0)) {
         expect(body.length).toBeLessThan(2.1 * routePageBytes);
-        if (!isLost) remote.take(decodeRouteDelta(body));
+        if (!isLost) remote.take(routeDeltaCodec.decode(body));
       }
     };
     publish(model);
@@ -114,7 +114,7 @@ it("a new leader sends only the changes of a large table, and encodes them once 
   for (let node = 2; node <= 100; node++) publisher.onVersionReported(`${node}`, inherited);
   expect([sent.length, new Set(sent).size]).toEqual([99, 1]);
   const table = { version: local.version, routes: [{ shard: { id: 7 }, leader: 2 }] };
-  expect(decodeRouteDelta(sent[0]!)).toMatchObject({ base: inherited, table });
+  expect(routeDeltaCodec.decode(sent[0]!)).toMatchObject({ base: inherited, table });
 });
 
 it("a process without routes is never sent a part of the table", () => {

@@ -2,7 +2,6 @@ import {
   type Address,
   type ClusterId,
   compareRouteVersions,
-  encodeRouteDelta,
   type GroupId,
   isSameEpoch,
   type NodeId,
@@ -14,6 +13,7 @@ import {
   type RouteNode,
   type RouteTable,
   type RouteVersion,
+  routeDeltaCodec,
   smallTableRoutesMax,
 } from "#proto";
 import type { Clock } from "#runtime";
@@ -271,7 +271,7 @@ export class RoutePublisher {
 }
 
 function pushOf(delta: RouteDelta): Push {
-  return { body: encodeRouteDelta(delta), version: delta.table.version };
+  return { body: routeDeltaCodec.encode(delta), version: delta.table.version };
 }
 
 function sameVersion(a: RouteVersion, b: RouteVersion): boolean {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { decodeNodeReport, encodeNodeReport, type ReplicaReport } from "#proto";
+import { nodeReportCodec, type ReplicaReport } from "#proto";
 import { canLose } from "../admin/views/can-lose.ts";
 import { modelOf, reportOf } from "../testing/model-fixture.ts";
 import { GroupModels } from "./group-models.ts";
@@ -117,7 +117,7 @@ describe("reports (R33)", () => {
       removed: [8],
       replicas: [{ ...replica(3, "leader"), lead, load }],
     });
-    const got = decodeNodeReport(encodeNodeReport(sent));
+    const got = nodeReportCodec.decode(nodeReportCodec.encode(sent));
     expect(got).toEqual(sent);
   });
 });

@@ -1,5 +1,5 @@
 import {
-  decodeConfContext,
+  confContextCodec,
   encode,
   FieldReader,
   type GroupId,
@@ -101,7 +101,7 @@ export class PlacementMachine implements StateMachine {
 
   applyConfChange(_entry: Entry, change: ConfChange, conf: ConfState, tx: OverlayBatch): boolean {
     const { own } = this.state;
-    const context = change.context.length === 0 ? undefined : decodeConfContext(change.context);
+    const context = change.context.length === 0 ? undefined : confContextCodec.decode(change.context);
     // Only leaving a joint configuration needs no epoch, because it means the same whenever it is applied
     // (R6).
     if (context === undefined && change.changes.length > 0) return false;

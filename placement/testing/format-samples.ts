@@ -1,5 +1,4 @@
 import {
-  encodeRouteTable,
   indivisibilityFields,
   type JoinReply,
   type JoinRequest,
@@ -7,6 +6,7 @@ import {
   type Order,
   type RegisterReply,
   type ReportReply,
+  routeTableCodec,
   type Settings,
 } from "#proto";
 import type { Command } from "../state/commands.ts";
@@ -177,7 +177,7 @@ export const joinReplies: readonly JoinReply[] = [
     members: [],
     settings,
     clusterVersion: 5,
-    unused: encodeRouteTable({ ...table, routes: [{ shard, leader: 2 }] }),
+    unused: routeTableCodec.encode({ ...table, routes: [{ shard, leader: 2 }] }),
   },
   { kind: "waiting", clusterId: "c", detail: "d" },
   { kind: "candidate", round: "r", candidate: { ...founder, terms }, boundTo: "c" },

@@ -2,14 +2,13 @@ import {
   type AdminResponse,
   addressOf,
   adminMethod,
+  adminRequestCodec,
+  adminResponseCodec,
   type ClusterId,
+  confContextCodec,
   decode,
-  decodeAdminResponse,
-  decodeConfContext,
-  decodeRouteDelta,
   descriptorFields,
   encode,
-  encodeAdminRequest,
   type GroupId,
   groupRow,
   metaTags,
@@ -22,6 +21,7 @@ import {
   type RouteVersion,
   readDescriptor,
   replicasOfConf,
+  routeDeltaCodec,
   type ShardDescriptor,
 } from "#proto";
 import type { ConfChange, ConfState, Entry } from "#raft/core";
@@ -70,7 +70,7 @@ class BareShard implements StateMachine {
   applyConfChange(_entry: Entry, change: ConfChange, conf: ConfState, tx: OverlayBatch): boolean {
     if (this.descriptor === undefined) return false;
     const { epoch } = this.descriptor;
-    const context = change.context.length === 0 ? undefined : decodeConfContext(change.context);
+    const context = change.context.length === 0 ? undefined : confContextCodec.decode(change.context);
     if (context !== undefined && context.expectedConfVersion !== epoch.confVersion) return false;
     const replicas = replicasOfConf(conf, this.descriptor.replicas, context?.replicas ?? []);
     if (replicas === undefined) return false;
@@ -271,7 +271,7 @@ export class PlacementHarness extends VirtualCluster<string> {
     const joins = new JoinExchange({ clusterName, self, wire, logger: silentLogger });
     const shards = new Map<GroupId, BareShard>();
     const routes = new Routes();
-    mesh.handle("event", (_from, body) => routes.take(decodeRouteDelta(body)));
+    mesh.handle("event", (_from, body) => routes.take(routeDeltaCodec.decode(body)));
     const ref: { node?: TestNode } = {};
     const network = { transport: mesh, rpc, joins };
     const base = { clusterId, nodeId, boot, engine, clock, logger: silentLogger, ...network };
@@ -370,11 +370,11 @@ export class PlacementHarness extends VirtualCluster<string> {
   admin(operation: string, parameters: Record<string, unknown> = {}, at?: string): AdminResponse {
     const caller = at === undefined ? this.leader() : this.node(at);
     if (caller === undefined) throw new Error("no placement leader");
-    const body = encodeAdminRequest({ operation, parameters });
+    const body = adminRequestCodec.encode({ operation, parameters });
     return this.wait(`the response to ${operation}`, (done) =>
       caller.rpc.call(caller.mesh.self, adminMethod, body, 10_000, (result) => {
         if (!result.ok) throw new Error(`admin: ${result.reason}`);
-        done(decodeAdminResponse(result.body));
+        done(adminResponseCodec.decode(result.body));
       }),
     );
   }
@@ -382,7 +382,7 @@ export class PlacementHarness extends VirtualCluster<string> {
   /** Sends an admin request and ignores the response. */
   send(operation: string, parameters: Record<string, unknown>): void {
     const caller = this.leader();
-    const body = encodeAdminRequest({ operation, parameters });
+    const body = adminRequestCodec.encode({ operation, parameters });
     caller?.rpc.call(caller.mesh.self, adminMethod, body, 5_000, () => {});
   }
 

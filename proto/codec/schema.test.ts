@@ -1,6 +1,6 @@
 import { expect, expectTypeOf, it } from "vitest";
-import { decodeJoinReply, decodeJoinRequest } from "../placement/join.ts";
-import { decodeNodeReport, decodeReportReply } from "../placement/reports.ts";
+import { joinReplyCodec, joinRequestCodec } from "../placement/join.ts";
+import { nodeReportCodec, reportReplyCodec } from "../placement/reports.ts";
 import { decode, encode, ProtocolError } from "./msgpack.ts";
 import { codecOf, type TypeOf } from "./schema.ts";
 
@@ -35,7 +35,12 @@ it.each([
   { name: "a variant named like a built-in property", bytes: encode(["constructor"]) },
   { name: "a wrong type", bytes: encode(["joined", 7]) },
 ])("rejects a malformed message: $name", ({ bytes }) => {
-  for (const decode of [decodeJoinReply, decodeJoinRequest, decodeNodeReport, decodeReportReply]) {
+  for (const decode of [
+    joinReplyCodec.decode,
+    joinRequestCodec.decode,
+    nodeReportCodec.decode,
+    reportReplyCodec.decode,
+  ]) {
     expect(() => decode(bytes)).toThrow(ProtocolError);
   }
 });

@@ -16,9 +16,7 @@ export type ReplicaSite = TypeOf<typeof schema, "ReplicaSite">;
 /** The context of a Raft configuration change entry. */
 export type ConfContext = TypeOf<typeof schema, "ConfContext">;
 
-const confContext = codecOf(schema, "ConfContext");
-export const encodeConfContext: Codec<ConfContext>["encode"] = confContext.encode;
-export const decodeConfContext: Codec<ConfContext>["decode"] = confContext.decode;
+export const confContextCodec: Codec<ConfContext> = codecOf(schema, "ConfContext");
 
 /** The member lists of a Raft configuration. */
 interface ConfSets {

@@ -57,6 +57,4 @@ export type Candidate = TypeOf<FoundingTypes, "Candidate">;
 export type Charter = TypeOf<FoundingTypes, "Charter">;
 export type FoundingPoll = TypeOf<FoundingTypes, "FoundingPoll">;
 
-const charter = codecOf(foundingTypes, "Charter");
-export const encodeCharter: Codec<Charter>["encode"] = charter.encode;
-export const decodeCharter: Codec<Charter>["decode"] = charter.decode;
+export const charterCodec: Codec<Charter> = codecOf(foundingTypes, "Charter");

@@ -97,18 +97,7 @@ export type JoinReply = TypeOf<Schema, "JoinReply">;
 export type RegisterRequest = TypeOf<Schema, "RegisterRequest">;
 export type RegisterReply = TypeOf<Schema, "RegisterReply">;
 
-const joinRequest = codecOf(schema, "JoinRequest");
-export const encodeJoinRequest: Codec<JoinRequest>["encode"] = joinRequest.encode;
-export const decodeJoinRequest: Codec<JoinRequest>["decode"] = joinRequest.decode;
-
-const joinReply = codecOf(schema, "JoinReply");
-export const encodeJoinReply: Codec<JoinReply>["encode"] = joinReply.encode;
-export const decodeJoinReply: Codec<JoinReply>["decode"] = joinReply.decode;
-
-const registerRequest = codecOf(schema, "RegisterRequest");
-export const encodeRegisterRequest: Codec<RegisterRequest>["encode"] = registerRequest.encode;
-export const decodeRegisterRequest: Codec<RegisterRequest>["decode"] = registerRequest.decode;
-
-const registerReply = codecOf(schema, "RegisterReply");
-export const encodeRegisterReply: Codec<RegisterReply>["encode"] = registerReply.encode;
-export const decodeRegisterReply: Codec<RegisterReply>["decode"] = registerReply.decode;
+export const joinRequestCodec: Codec<JoinRequest> = codecOf(schema, "JoinRequest");
+export const joinReplyCodec: Codec<JoinReply> = codecOf(schema, "JoinReply");
+export const registerRequestCodec: Codec<RegisterRequest> = codecOf(schema, "RegisterRequest");
+export const registerReplyCodec: Codec<RegisterReply> = codecOf(schema, "RegisterReply");

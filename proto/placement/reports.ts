@@ -9,7 +9,7 @@ import {
 } from "../log/merge.ts";
 import { decodeSplit, encodeSplit, type SplitCommand } from "../log/split.ts";
 import { type PlacementTypes, placementTypes } from "./common.ts";
-import { type ConfContext, decodeConfContext, encodeConfContext } from "./conf-change.ts";
+import { type ConfContext, confContextCodec } from "./conf-change.ts";
 
 /**
  * The periodic report of a node, and the placement leader's reply with its orders for that node.
@@ -340,7 +340,7 @@ type Schema = PlacementTypes & CustomFields & typeof records;
 const schema: Schema = {
   ...placementTypes,
   ...records,
-  ConfContext: { write: encodeConfContext, read: (r) => decodeConfContext(r.bytes()) },
+  ConfContext: { write: confContextCodec.encode, read: (r) => confContextCodec.decode(r.bytes()) },
   SplitCommand: { write: encodeSplit, read: (r) => decodeSplit(r.bytes()) },
   MergeStep: { write: encodeMergeStep, read: (r) => decodeMergeStep(r.bytes()) },
   FrozenReport: {
@@ -404,10 +404,5 @@ export function temperatureOf(load: Pick<LoadReport, "writesPerSecond" | "misses
   return load.writesPerSecond + (load.missesPerSecond ?? 0);
 }
 
-const nodeReport = codecOf(schema, "NodeReport");
-export const encodeNodeReport: Codec<NodeReport>["encode"] = nodeReport.encode;
-export const decodeNodeReport: Codec<NodeReport>["decode"] = nodeReport.decode;
-
-const reportReply = codecOf(schema, "ReportReply");
-export const encodeReportReply: Codec<ReportReply>["encode"] = reportReply.encode;
-export const decodeReportReply: Codec<ReportReply>["decode"] = reportReply.decode;
+export const nodeReportCodec: Codec<NodeReport> = codecOf(schema, "NodeReport");
+export const reportReplyCodec: Codec<ReportReply> = codecOf(schema, "ReportReply");

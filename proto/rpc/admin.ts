@@ -55,10 +55,5 @@ const schema: Schema = {
 export type AdminRequest = TypeOf<Schema, "AdminRequest">;
 export type AdminResponse = TypeOf<Schema, "AdminResponse">;
 
-const request = codecOf(schema, "AdminRequest");
-export const encodeAdminRequest: Codec<AdminRequest>["encode"] = request.encode;
-export const decodeAdminRequest: Codec<AdminRequest>["decode"] = request.decode;
-
-const response = codecOf(schema, "AdminResponse");
-export const encodeAdminResponse: Codec<AdminResponse>["encode"] = response.encode;
-export const decodeAdminResponse: Codec<AdminResponse>["decode"] = response.decode;
+export const adminRequestCodec: Codec<AdminRequest> = codecOf(schema, "AdminRequest");
+export const adminResponseCodec: Codec<AdminResponse> = codecOf(schema, "AdminResponse");

@@ -4,9 +4,8 @@ import type { ShardDescriptor } from "../keys/shards.ts";
 import {
   type ChangesRequest,
   type ChangesResult,
-  decodeChangesRequest,
+  changesRequestCodec,
   decodeChangesResult,
-  encodeChangesRequest,
   encodeChangesResult,
 } from "./changes.ts";
 
@@ -32,7 +31,7 @@ it.each<ChangesRequest>([
   { ...whole, floorMicros: 9 },
   { ...whole, filter: { offset: 2, lengths: [0, 5], bits: Uint8Array.of(1, 2) } },
 ])("a changes request round-trips", (request) => {
-  expect(decodeChangesRequest(encodeChangesRequest(request))).toEqual(request);
+  expect(changesRequestCodec.decode(changesRequestCodec.encode(request))).toEqual(request);
 });
 
 const shard: ShardDescriptor = {
@@ -84,8 +83,8 @@ it.each<ChangesResult>([
 it("R58: the fields have the positions of release 0.10.0", () => {
   const request = { ...whole, after: { revision: 5 }, floorMicros: 9 };
   const head = [7, 2, 1, key, whole.end, [5, null], null, true, false, 5_000, 1_000, 7];
-  expect(decode(encodeChangesRequest(request))).toEqual([...head, null, 9]);
-  expect(decode(encodeChangesRequest({ ...whole, after: request.after }))).toEqual(head);
+  expect(decode(changesRequestCodec.encode(request))).toEqual([...head, null, 9]);
+  expect(decode(changesRequestCodec.encode({ ...whole, after: request.after }))).toEqual(head);
   const changes = [{ kind: "delete", key, revision: 3 }] as const;
   const results: [ChangesResult, unknown[]][] = [
     [{ kind: "changes", changes, upTo: 4, more: true }, [[[2, key, 3, null]], 4, true, null]],
@@ -103,7 +102,7 @@ it("R58: the fields have the positions of release 0.10.0", () => {
 });
 
 it("R40: a malformed message is rejected with its name in the error", () => {
-  expect(() => decodeChangesRequest(Uint8Array.of(0x90))).toThrow(ProtocolError);
+  expect(() => changesRequestCodec.decode(Uint8Array.of(0x90))).toThrow(ProtocolError);
   expect(() => decodeChangesResult(Uint8Array.of(0x91, 1))).toThrow(ProtocolError);
 });
 

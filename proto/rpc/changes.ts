@@ -154,9 +154,7 @@ export type Position = TypeOf<Schema, "Position">;
 export type ChangesRequest = TypeOf<Schema, "ChangesRequest">;
 export type ChangesResult = TypeOf<Schema, "ChangesResult">;
 
-const request = codecOf(schema, "ChangesRequest");
-export const encodeChangesRequest: Codec<ChangesRequest>["encode"] = request.encode;
-export const decodeChangesRequest: Codec<ChangesRequest>["decode"] = request.decode;
+export const changesRequestCodec: Codec<ChangesRequest> = codecOf(schema, "ChangesRequest");
 
 const resultCodec = codecOf(schema, "ChangesResult");
 export const encodeChangesResult: Codec<ChangesResult>["encode"] = resultCodec.encode;

@@ -95,9 +95,7 @@ export type CutResult = TypeOf<Schema, "CutResult">;
 /** How many cuts a shard has open, and how many it may have. */
 export type CutCount = Pick<Extract<CutResult, { kind: "held" }>, "open" | "openMax">;
 
-const request = codecOf(schema, "CutRequest");
-export const encodeCutRequest: Codec<CutRequest>["encode"] = request.encode;
-export const decodeCutRequest: Codec<CutRequest>["decode"] = request.decode;
+export const cutRequestCodec: Codec<CutRequest> = codecOf(schema, "CutRequest");
 
 const response = servedCodecOf(codecOf(schema, "CutResponse"));
 export const appendCutResponse: ServedCodec<CutResponse>["append"] = response.append;

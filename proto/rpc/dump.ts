@@ -33,6 +33,4 @@ const opened = servedCodecOf(codecOf(schema, "OpenedDump"));
 export const appendOpenedDump: ServedCodec<OpenedDump>["append"] = opened.append;
 export const readOpenedDump: ServedCodec<OpenedDump>["read"] = opened.read;
 
-const pageRequest = codecOf(schema, "DumpPageRequest");
-export const encodeDumpPageRequest: Codec<DumpPageRequest>["encode"] = pageRequest.encode;
-export const decodeDumpPageRequest: Codec<DumpPageRequest>["decode"] = pageRequest.decode;
+export const dumpPageRequestCodec: Codec<DumpPageRequest> = codecOf(schema, "DumpPageRequest");

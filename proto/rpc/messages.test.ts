@@ -84,12 +84,12 @@ const versions = {
   limit: 5,
 } as const;
 
-pin("AdminRequest", { encode: proto.encodeAdminRequest, decode: proto.decodeAdminRequest }, [
+pin("AdminRequest", proto.adminRequestCodec, [
   [{ operation: "o", parameters: { a: 1 } }, "kqFvgaFhAQ=="],
   [{ operation: "o", parameters: {}, audit: [audit] }, "k6FvgMQekZ6hawGlYWRtaW4CoWKhYaFzoXChb6F0om9rwMDA"],
 ]);
 
-pin("AdminResponse", { encode: proto.encodeAdminResponse, decode: proto.decodeAdminResponse }, [
+pin("AdminResponse", proto.adminResponseCodec, [
   [{ kind: "ok", status: 200, body: { a: 1 } }, "lKJva8zIgaFhAcI="],
   [{ kind: "ok", status: 200, body: null, replayed: true }, "lKJva8zIwMM="],
   [{ kind: "error", code: "too_busy", detail: "d" }, "lKVlcnJvcqh0b29fYnVzeaFkwA=="],
@@ -100,7 +100,7 @@ pin("AdminResponse", { encode: proto.encodeAdminResponse, decode: proto.decodeAd
   [{ kind: "pending", detail: "d", hasMadeChange: true }, "k6dwZW5kaW5noWTD"],
 ]);
 
-pin("CutRequest", { encode: proto.encodeCutRequest, decode: proto.decodeCutRequest }, [
+pin("CutRequest", proto.cutRequestCodec, [
   [{ ...target, key, step: { kind: "probe", shards: 4 } }, "lgECA8QBB6Vwcm9iZQQ="],
   [{ ...target, key, step: { kind: "probe", shards: 4, owner: "o" } }, "mAECA8QBB6Vwcm9iZQTAoW8="],
   [{ ...target, key, step: { kind: "drain", barrier: "b", shards: 4 } }, "lwECA8QBB6VkcmFpbqFiBA=="],
@@ -150,18 +150,18 @@ pin("OpenedDump", served(proto.appendOpenedDump, proto.readOpenedDump), [
   [{ clockMicros: 1, view: 2, end: key }, "kwECxAEH"],
 ]);
 
-pin("DumpPageRequest", { encode: proto.encodeDumpPageRequest, decode: proto.decodeDumpPageRequest }, [
+pin("DumpPageRequest", proto.dumpPageRequestCodec, [
   [{ view: 1 }, "kgHA"],
   [{ view: 1, page: 0 }, "kgEA"],
 ]);
 
-pin("MonitorRequest", { encode: proto.encodeMonitorRequest, decode: proto.decodeMonitorRequest }, [
+pin("MonitorRequest", proto.monitorRequestCodec, [
   [{ kind: "activity", afterMs: 1 }, "kqhhY3Rpdml0eQE="],
   [{ kind: "top" }, "kaN0b3A="],
   [{ kind: "view" }, "kaR2aWV3"],
 ]);
 
-pin("NodeView", { encode: proto.encodeNodeView, decode: proto.decodeNodeView }, [
+pin("NodeView", proto.nodeViewCodec, [
   [
     { node: "n", peers: [{ name: "p", up: true }], replicas: 1, leaders: 2, shardsWithoutQuorum: [3] },
     "lqFukZOhcMPAwAECkQM=",
@@ -190,22 +190,16 @@ pin("RateDemands", proto.rateDemandsCodec, [
 
 pin("RateParts", proto.ratePartsCodec, [[{ parts: [{ requests: 1, bytes: 2, processes: 3 }] }, "kZGTAQID"]]);
 
-pin(
-  "ReservationRequest",
-  { encode: proto.encodeReservationRequest, decode: proto.decodeReservationRequest },
+pin("ReservationRequest", proto.reservationRequestCodec, [
   [
-    [
-      { id: "i", keys: ["k"], ttlMs: 1, owner: "o", ageMs: 2, waitMs: 3, isExclusive: true },
-      "l6FpkaFrAaFvAgPD",
-    ],
+    { id: "i", keys: ["k"], ttlMs: 1, owner: "o", ageMs: 2, waitMs: 3, isExclusive: true },
+    "l6FpkaFrAaFvAgPD",
   ],
-);
-
-pin("Exclusion", { encode: proto.encodeExclusion, decode: proto.decodeExclusion }, [
-  [{ id: "i", keys: ["k"], ttlMs: 1 }, "k6FpkaFrAQ=="],
 ]);
 
-pin("RouteTable", { encode: proto.encodeRouteTable, decode: proto.decodeRouteTable }, [
+pin("Exclusion", proto.exclusionCodec, [[{ id: "i", keys: ["k"], ttlMs: 1 }, "k6FpkaFrAQ=="]]);
+
+pin("RouteTable", proto.routeTableCodec, [
   [table, "mKFjAQKRA8CRkwOhbqFokZYCoWulcmFuZ2UAA8KRkpcBAsQAxAEHAwSQwA=="],
   [
     { ...table, placementLeader: 3, routes: [{ shard, leader: 3 }], isStandby: true },
@@ -214,18 +208,18 @@ pin("RouteTable", { encode: proto.encodeRouteTable, decode: proto.decodeRouteTab
   [{ ...table, isClosed: true }, "mqFjAQKRA8CRkwOhbqFokZYCoWulcmFuZ2UAA8KRkpcBAsQAxAEHAwSQwMLD"],
 ]);
 
-pin("RouteDelta", { encode: proto.encodeRouteDelta, decode: proto.decodeRouteDelta }, [
+pin("RouteDelta", proto.routeDeltaCodec, [
   [
     { base: { term: 5, sequence: 6 }, table, removedShards: [7] },
     "lAUGmKFjAQKRA8CRkwOhbqFokZYCoWulcmFuZ2UAA8KRkpcBAsQAxAEHAwSQwJEH",
   ],
 ]);
 
-pin("RouteRequest", { encode: proto.encodeRouteRequest, decode: proto.decodeRouteRequest }, [
+pin("RouteRequest", proto.routeRequestCodec, [
   [{ known: { term: 1, sequence: 2 }, from: { keyspace: 3, key } }, "kwECkgPEAQc="],
 ]);
 
-pin("RoutePage", { encode: proto.encodeRoutePage, decode: proto.decodeRoutePage }, [
+pin("RoutePage", proto.routePageCodec, [
   [{ table }, "mKFjAQKRA8CRkwOhbqFokZYCoWulcmFuZ2UAA8KRkpcBAsQAxAEHAwSQwA=="],
   [
     { table, next: { keyspace: 5, key } },

@@ -33,10 +33,5 @@ const schema = {
 export type MonitorRequest = TypeOf<typeof schema, "MonitorRequest">;
 export type NodeView = TypeOf<typeof schema, "NodeView">;
 
-const request = codecOf(schema, "MonitorRequest");
-export const encodeMonitorRequest: Codec<MonitorRequest>["encode"] = request.encode;
-export const decodeMonitorRequest: Codec<MonitorRequest>["decode"] = request.decode;
-
-const view = codecOf(schema, "NodeView");
-export const encodeNodeView: Codec<NodeView>["encode"] = view.encode;
-export const decodeNodeView: Codec<NodeView>["decode"] = view.decode;
+export const monitorRequestCodec: Codec<MonitorRequest> = codecOf(schema, "MonitorRequest");
+export const nodeViewCodec: Codec<NodeView> = codecOf(schema, "NodeView");

@@ -47,13 +47,8 @@ const schema: Schema = { ...records, Keys: scalar((r) => [...new Set(r.list(text
 export type ReservationRequest = TypeOf<Schema, "ReservationRequest">;
 export type Exclusion = TypeOf<Schema, "Exclusion">;
 
-const request = codecOf(schema, "ReservationRequest");
-export const encodeReservationRequest: Codec<ReservationRequest>["encode"] = request.encode;
-export const decodeReservationRequest: Codec<ReservationRequest>["decode"] = request.decode;
-
-const exclusion = codecOf(schema, "Exclusion");
-export const encodeExclusion: Codec<Exclusion>["encode"] = exclusion.encode;
-export const decodeExclusion: Codec<Exclusion>["decode"] = exclusion.decode;
+export const reservationRequestCodec: Codec<ReservationRequest> = codecOf(schema, "ReservationRequest");
+export const exclusionCodec: Codec<Exclusion> = codecOf(schema, "Exclusion");
 
 /**
  * - `free`: granted at once.

@@ -74,21 +74,10 @@ export type RoutePosition = TypeOf<Schema, "RoutePosition">;
 export type RouteRequest = TypeOf<Schema, "RouteRequest">;
 export type RoutePage = TypeOf<Schema, "RoutePage">;
 
-const table = codecOf(schema, "RouteTable");
-export const encodeRouteTable: Codec<RouteTable>["encode"] = table.encode;
-export const decodeRouteTable: Codec<RouteTable>["decode"] = table.decode;
-
-const delta = codecOf(schema, "RouteDelta");
-export const encodeRouteDelta: Codec<RouteDelta>["encode"] = delta.encode;
-export const decodeRouteDelta: Codec<RouteDelta>["decode"] = delta.decode;
-
-const request = codecOf(schema, "RouteRequest");
-export const encodeRouteRequest: Codec<RouteRequest>["encode"] = request.encode;
-export const decodeRouteRequest: Codec<RouteRequest>["decode"] = request.decode;
-
-const page = codecOf(schema, "RoutePage");
-export const encodeRoutePage: Codec<RoutePage>["encode"] = page.encode;
-export const decodeRoutePage: Codec<RoutePage>["decode"] = page.decode;
+export const routeTableCodec: Codec<RouteTable> = codecOf(schema, "RouteTable");
+export const routeDeltaCodec: Codec<RouteDelta> = codecOf(schema, "RouteDelta");
+export const routeRequestCodec: Codec<RouteRequest> = codecOf(schema, "RouteRequest");
+export const routePageCodec: Codec<RoutePage> = codecOf(schema, "RoutePage");
 
 /** The version of a process that has no table yet. */
 export const noRouteVersion: RouteVersion = { term: 0, sequence: 0 };

@@ -37,10 +37,5 @@ const schema: Schema = {
 export type CacheRequest = TypeOf<Schema, "CacheRequest">;
 export type CacheResponse = TypeOf<Schema, "CacheResponse">;
 
-const request = codecOf(schema, "CacheRequest");
-export const encodeCacheRequest: Codec<CacheRequest>["encode"] = request.encode;
-export const decodeCacheRequest: Codec<CacheRequest>["decode"] = request.decode;
-
-const response = codecOf(schema, "CacheResponse");
-export const encodeCacheResponse: Codec<CacheResponse>["encode"] = response.encode;
-export const decodeCacheResponse: Codec<CacheResponse>["decode"] = response.decode;
+export const cacheRequestCodec: Codec<CacheRequest> = codecOf(schema, "CacheRequest");
+export const cacheResponseCodec: Codec<CacheResponse> = codecOf(schema, "CacheResponse");

@@ -1,4 +1,4 @@
-import { decodeConfContext, replicasOfConf, type ShardDescriptor } from "#proto";
+import { confContextCodec, replicasOfConf, type ShardDescriptor } from "#proto";
 import type { ConfChange, ConfState } from "#raft/core";
 
 /**
@@ -12,7 +12,7 @@ export function withConfiguration(
   change: ConfChange,
   conf: ConfState,
 ): ShardDescriptor | undefined {
-  const context = change.context.length > 0 ? decodeConfContext(change.context) : undefined;
+  const context = change.context.length > 0 ? confContextCodec.decode(change.context) : undefined;
   const { confVersion, version } = descriptor.epoch;
   if (context === undefined ? change.changes.length > 0 : context.expectedConfVersion !== confVersion)
     return undefined;

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
 import {
   type Condition,
+  confContextCodec,
   dataKey,
   decodeValueRow,
   encode,
-  encodeConfContext,
   encodeNoop,
   hexOf,
   type KvCommand,
@@ -372,7 +372,7 @@ describe("configuration changes", () => {
     const replica = new ReplicaFixture();
     for (let i = 0; i < 18; i++) {
       const replicas = [{ replicaId: 20 + i, nodeId: 4 }];
-      const context = encodeConfContext({ expectedConfVersion: 5 + i, replicas });
+      const context = confContextCodec.encode({ expectedConfVersion: 5 + i, replicas });
       expect(change(replica, conf({ voters: [11, 12, 13], learners: [20 + i] }), context)).toBe(true);
     }
     expect([20, 21, 37].map((id) => replica.machine.nodeOf(id))).toEqual([undefined, 4, 4]);
@@ -380,7 +380,10 @@ describe("configuration changes", () => {
 
   it("enter and leave a joint state, with nodes and roles in the descriptor", () => {
     const replica = new ReplicaFixture();
-    const context = encodeConfContext({ expectedConfVersion: 5, replicas: [{ replicaId: 14, nodeId: 4 }] });
+    const context = confContextCodec.encode({
+      expectedConfVersion: 5,
+      replicas: [{ replicaId: 14, nodeId: 4 }],
+    });
     expect(change(replica, joint, context)).toBe(true);
     expect(replica.reload().descriptor).toMatchObject({
       epoch: { version: 3, confVersion: 6 },
@@ -394,7 +397,7 @@ describe("configuration changes", () => {
     const machine = replica.machine;
     expect(change(replica, conf({ voters: [11, 12, 14], learners: [13] }), new Uint8Array(), 0)).toBe(true);
     expect(machine.descriptor?.replicas.map((r) => r.role)).toEqual(["voter", "voter", "learner", "voter"]);
-    const next = encodeConfContext({ expectedConfVersion: 7, replicas: [] });
+    const next = confContextCodec.encode({ expectedConfVersion: 7, replicas: [] });
     expect(change(replica, conf({ voters: [11, 12, 14] }), next)).toBe(true);
     expect(machine.descriptor?.epoch.confVersion).toBe(8);
     expect([machine.nodeOf(14), machine.nodeOf(13), machine.nodeOf(99)]).toEqual([4, 3, undefined]);
@@ -403,11 +406,11 @@ describe("configuration changes", () => {
   it.each([
     {
       name: "another epoch was expected (R6)",
-      context: encodeConfContext({ expectedConfVersion: 4, replicas: [{ replicaId: 14, nodeId: 4 }] }),
+      context: confContextCodec.encode({ expectedConfVersion: 4, replicas: [{ replicaId: 14, nodeId: 4 }] }),
     },
     {
       name: "a new replica's node is missing",
-      context: encodeConfContext({ expectedConfVersion: 5, replicas: [] }),
+      context: confContextCodec.encode({ expectedConfVersion: 5, replicas: [] }),
     },
     { name: "no epoch is expected", context: new Uint8Array() },
   ])("are void if $name", ({ context }) => {

@@ -6,8 +6,8 @@ import {
   type Consistency,
   decodeTxnResponse,
   dumpMethods,
+  dumpPageRequestCodec,
   emptyTxn,
-  encodeDumpPageRequest,
   encodeTxn,
   encodeWatermark,
   expireTag,
@@ -142,7 +142,7 @@ class Backlog extends ClusterFixture {
     appendReadRequest(request, { ...this.#terms(1, "linearizable"), key: Uint8Array.of(0) });
     const opened = ask(dumpMethods.open, request.take());
     const { view } = readOpenedDump(opened, 0, opened.length) as { view: number };
-    const page = ask(dumpMethods.next, encodeDumpPageRequest({ view, page: 0 }));
+    const page = ask(dumpMethods.next, dumpPageRequestCodec.encode({ view, page: 0 }));
     const { result } = readScanResponse(page, 0, page.length);
     return result.kind === "page" ? result.rows.map(({ key }) => text(key)) : [];
   }

@@ -8,15 +8,15 @@ import {
   type CutStep,
   commandTag,
   cutMethod,
+  cutRequestCodec,
   dataKey,
   decode,
   defaultSettings,
   dumpMethods,
+  dumpPageRequestCodec,
   emptyTxn,
   encode,
   encodeCommand,
-  encodeCutRequest,
-  encodeDumpPageRequest,
   encodeHistoryLimits,
   encodeMergeStep,
   encodeNoop,
@@ -655,7 +655,7 @@ describe("the steps of snapshots", () => {
 
   function send(step: CutStep, part: Partial<CutRequest> = {}): { result?: { kind: string } } {
     const pending = {};
-    caller.call(cutMethod, encodeCutRequest({ ...shardParams, step, ...part }), (bytes) =>
+    caller.call(cutMethod, cutRequestCodec.encode({ ...shardParams, step, ...part }), (bytes) =>
       Object.assign(pending, readCutResponse(bytes, 0, bytes.length)),
     );
     return pending;
@@ -755,7 +755,7 @@ describe("dumps", () => {
     });
   const pageOf = (page: number) =>
     syncResponse<ScanResponse>((done) =>
-      caller.call(dumpMethods.next, encodeDumpPageRequest({ view: 1, page }), (bytes) =>
+      caller.call(dumpMethods.next, dumpPageRequestCodec.encode({ view: 1, page }), (bytes) =>
         done(readScanResponse(bytes, 0, bytes.length)),
       ),
     )?.result;

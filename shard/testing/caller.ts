@@ -5,8 +5,8 @@ import {
   type ChangesRequest,
   type ChangesResult,
   changesMethod,
+  changesRequestCodec,
   decodeChangesResult,
-  encodeChangesRequest,
   encodeScanRequest,
   type GroupId,
   type KvCommand,
@@ -55,7 +55,7 @@ export class ServiceCaller implements Pick<Rpc, "receive"> {
   }
 
   changes(of: ChangesRequest, done: (answer: ChangesResult) => void): void {
-    this.call(changesMethod, encodeChangesRequest(of), (answer) => done(decodeChangesResult(answer)));
+    this.call(changesMethod, changesRequestCodec.encode(of), (answer) => done(decodeChangesResult(answer)));
   }
 
   /** @returns a function that delivers the request again */

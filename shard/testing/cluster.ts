@@ -1,6 +1,6 @@
 import {
   type ConfContext,
-  encodeConfContext,
+  confContextCodec,
   firstLogIndex,
   firstLogTerm,
   type GroupId,
@@ -190,7 +190,7 @@ export function confChange(
   joint: boolean,
   context: ConfContext,
 ): ConfChange {
-  return { transition: joint ? "explicit" : "auto", changes, context: encodeConfContext(context) };
+  return { transition: joint ? "explicit" : "auto", changes, context: confContextCodec.encode(context) };
 }
 
 /** A router's route cache, corrected by the responses of replicas. */

@@ -4,7 +4,7 @@
  * @module
  */
 import { Placement } from "#placement";
-import { decodeJoinReply, decodeJoinRequest, emptyTxn, encodeJoinReply, isVacancy, latin1Of } from "#proto";
+import { emptyTxn, isVacancy, joinReplyCodec, joinRequestCodec, latin1Of } from "#proto";
 import type { ScanOutcome, TxnOutcome } from "#router/routing";
 import { type Random, seededRandom } from "#runtime";
 import type { Wire } from "#transport";
@@ -90,7 +90,7 @@ function releasingAtOnce(wire: Wire, replicaIdMin: number): Wire {
   let round: string | undefined;
   wire.publish = (subject, data, reply) => {
     const isRequest = subject.includes(".join.x");
-    const request = isRequest ? decodeJoinRequest(data.subarray(headerBytes)) : undefined;
+    const request = isRequest ? joinRequestCodec.decode(data.subarray(headerBytes)) : undefined;
     if (request?.kind === "probe") round = request.damage?.round;
     return publish(subject, data, reply);
   };
@@ -98,10 +98,16 @@ function releasingAtOnce(wire: Wire, replicaIdMin: number): Wire {
     subscribe(inbox, (subject, data, noResponders) => {
       if (round === undefined || noResponders || !inbox.includes(".x"))
         return receive(subject, data, noResponders);
-      const reply = decodeJoinReply(data.subarray(headerBytes));
+      const reply = joinReplyCodec.decode(data.subarray(headerBytes));
       if (reply.kind === "candidate") return;
       const { clusterId } = reply;
-      const body = encodeJoinReply({ kind: "released", clusterId, round, replicaIdMin, clusterVersion: 1 });
+      const body = joinReplyCodec.encode({
+        kind: "released",
+        clusterId,
+        round,
+        replicaIdMin,
+        clusterVersion: 1,
+      });
       receive(subject, Buffer.concat([data.subarray(0, headerBytes), body]), false);
     });
   return wire;

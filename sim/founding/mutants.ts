@@ -1,5 +1,5 @@
 import { type AssembleOptions, readIdentity } from "#node";
-import { decodeJoinReply, decodeJoinRequest, encodeJoinReply } from "#proto";
+import { joinReplyCodec, joinRequestCodec } from "#proto";
 import type { WireHandler } from "#transport";
 import type { Experiment } from "../mutants/hunt.ts";
 import { noCluster, runFounding } from "./run.ts";
@@ -68,7 +68,7 @@ function withSilenceAsRelease(options: AssembleOptions): AssembleOptions {
   wire.publish = (subject, data, reply) => {
     const request =
       data[flagsAt] === flagJoin && data[kindAt] !== responseKind
-        ? decodeJoinRequest(data.subarray(headerBytes))
+        ? joinRequestCodec.decode(data.subarray(headerBytes))
         : undefined;
     const round = request?.kind === "probe" ? request.poll?.round : undefined;
     const identity = round === undefined ? undefined : readIdentity(engine);
@@ -81,7 +81,7 @@ function withSilenceAsRelease(options: AssembleOptions): AssembleOptions {
       pledge.secret !== released
     ) {
       const header = Uint8Array.from(data.subarray(0, headerBytes)).fill(responseKind, kindAt, kindAt + 1);
-      const body = encodeJoinReply({
+      const body = joinReplyCodec.encode({
         kind: "candidate",
         round,
         candidate: { ...coordinator, terms: pledge.terms },
@@ -123,5 +123,5 @@ function withInbox(options: AssembleOptions, wrap: (handler: WireHandler) => Wir
 
 function isMemberResponse(data: Uint8Array): boolean {
   if (data[flagsAt] !== flagJoin || data[kindAt] !== responseKind) return false;
-  return decodeJoinReply(data.subarray(headerBytes)).kind === "member";
+  return joinReplyCodec.decode(data.subarray(headerBytes)).kind === "member";
 }

@@ -1,4 +1,4 @@
-import { type Address, encodeJoinRequest, nodeOf } from "#proto";
+import { type Address, joinRequestCodec, nodeOf } from "#proto";
 import type { Cancel, Clock, Random } from "#runtime";
 import { decodeJoinPacket, encodeJoinPacket, kindRequest, kindResponse } from "../mesh/join.ts";
 import { inboxSubject, joinAddress, packetSubject, sourceOf } from "../mesh/subjects.ts";
@@ -57,7 +57,7 @@ export function measureReach(
     finishAfter(listenMs, nodes);
   });
   // The probe has no reply subject: a `JoinExchange` would count its "no responders" as its own (R30).
-  const probe = encodeJoinPacket(kindRequest, probeId, encodeJoinRequest({ kind: "probe" }));
+  const probe = encodeJoinPacket(kindRequest, probeId, joinRequestCodec.encode({ kind: "probe" }));
   wire.publish(packetSubject("main", clusterName, joinAddress, self), probe);
   const echo = encodeJoinPacket(kindResponse, echoId, new Uint8Array(0));
   wire.publish(packetSubject("main", clusterName, self, self), echo);

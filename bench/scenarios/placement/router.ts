@@ -1,5 +1,5 @@
 /** Measures what the delta of one split costs a router. @module */
-import { encodeRouteDelta, noBytes, type Route, type RouteTable } from "#proto";
+import { noBytes, type Route, type RouteTable, routeDeltaCodec } from "#proto";
 import { RouteCache } from "#router/routing";
 import { seededRandom, silentLogger, VirtualClock } from "#runtime";
 import type { Size } from "./leader.ts";
@@ -25,7 +25,7 @@ export function measureSplits(size: Size): number[] {
     const parent = routeOf(size, at + 1, 2 * at, 1);
     const child = routeOf(size, size.shards + split + 1, 2 * at + 1, 1);
     const table = tableOf(size, split + 2, [parent, child]);
-    const body = encodeRouteDelta({ base: cache.version, table, removedShards: [] });
+    const body = routeDeltaCodec.encode({ base: cache.version, table, removedShards: [] });
     const stopwatch = startStopwatch();
     cache.onEvent({ address: "1", boot: "" }, body);
     const found = cache.keyspaceById(1)?.find(child.shard.start);

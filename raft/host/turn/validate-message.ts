@@ -1,4 +1,4 @@
-import { decodeConfContext, ProtocolError } from "#proto";
+import { confContextCodec, ProtocolError } from "#proto";
 import { ConfChangeError, decodeConfChange, type Entry, type Message } from "#raft/core";
 import type { Group } from "../group/group.ts";
 
@@ -67,7 +67,7 @@ function validateAppend({ machine }: Group, message: Message): string | undefine
 function isConfChange(data: Uint8Array): boolean {
   try {
     const { context } = decodeConfChange(data);
-    if (context.length > 0) decodeConfContext(context);
+    if (context.length > 0) confContextCodec.decode(context);
     return true;
   } catch (error) {
     if (error instanceof ConfChangeError || error instanceof ProtocolError) return false;

@@ -7,7 +7,6 @@ import {
   ByteWriter,
   decodeCommand,
   decodeScanRequest,
-  encodeRouteTable,
   encodeValueRow,
   type GroupId,
   type KeyspaceDescriptor,
@@ -24,6 +23,7 @@ import {
   requestedShard,
   requestHeaderBytes,
   routesMethod,
+  routeTableCodec,
   type ScanRequest,
   type ShardDescriptor,
   slotBoundary,
@@ -248,6 +248,6 @@ export function serveRoutes(rpc: ScriptedRpc, current: (from: NodeId) => RouteTa
     if (call.method !== routesMethod) return;
     const found = current(call.node);
     if (found === undefined) call.fail("unreachable", false);
-    else call.reply(encodeRouteTable(found));
+    else call.reply(routeTableCodec.encode(found));
   };
 }

@@ -7,13 +7,12 @@ import {
   type ChangesResult,
   type CommitId,
   changesMethod,
+  changesRequestCodec,
   compareBytes,
   containsRange,
-  decodeChangesRequest,
   decodeScanRequest,
   encodeChangesResult,
   encodeKey,
-  encodeRouteTable,
   encodeValueRow,
   type GroupId,
   inRange,
@@ -24,6 +23,7 @@ import {
   type Position,
   type RouteTable,
   routesMethod,
+  routeTableCodec,
   type ShardDescriptor,
 } from "#proto";
 import { type Random, silentLogger } from "#runtime";
@@ -101,7 +101,7 @@ export class WatchFixture extends Fixture {
       if (call.method === changesMethod) this.clock.after(1 + random.below(5), () => this.#answer(call));
       if (call.method === kvMethods.scan) this.clock.after(1 + random.below(5), () => this.#scan(call));
       if (call.method === routesMethod)
-        this.clock.after(1, () => call.reply(encodeRouteTable(this.#table())));
+        this.clock.after(1, () => call.reply(routeTableCodec.encode(this.#table())));
     };
     this.cache.applyTable(this.#table());
   }
@@ -305,7 +305,7 @@ export class WatchFixture extends Fixture {
   }
 
   #answer(call: SentCall): void {
-    const request = decodeChangesRequest(call.body);
+    const request = changesRequestCodec.decode(call.body);
     const host = this.shards.get(request.shard);
     if (host?.isDown) return;
     if (host !== undefined && (request.floor || host.clock < (request.floorMicros ?? 0))) {

@@ -7,7 +7,7 @@ import {
   type CutOwnership,
   type CutRequest,
   type CutResult,
-  decodeCutRequest,
+  cutRequestCodec,
   encodeCutCommand,
   encodeNoop,
   type GroupId,
@@ -74,7 +74,7 @@ export class CutHandler {
   /** @throws ProtocolError if the request does not decode; no response is sent */
   handle(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
     const { shards, pauses } = this.#options;
-    const request = decodeCutRequest(message.subarray(start, end));
+    const request = cutRequestCodec.decode(message.subarray(start, end));
     const { step, shard: group, version, keyspace, key } = request;
     const machine = shards.get(group)?.machine;
     if (machine === undefined) {

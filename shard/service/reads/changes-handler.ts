@@ -2,7 +2,7 @@ import {
   type ByteWriter,
   type ChangesRequest,
   type ChangesResult,
-  decodeChangesRequest,
+  changesRequestCodec,
   encodeChangesResult,
   encodeKeepHistory,
   encodeNoop,
@@ -78,7 +78,7 @@ export class ChangesHandler {
 
   /** @throws ProtocolError if the request does not decode; no response is sent */
   handle(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
-    const request = decodeChangesRequest(message.subarray(start, end));
+    const request = changesRequestCodec.decode(message.subarray(start, end));
     const waitMs = Math.min(request.waitMs, waitMsMax);
     const poll = {
       request,

@@ -2,8 +2,8 @@ import {
   appendOpenedDump,
   appendReadRejection,
   appendScanPage,
-  decodeDumpPageRequest,
   dumpIdleMs,
+  dumpPageRequestCodec,
   noBytes,
   type RawPage,
   type ReadRequest,
@@ -49,7 +49,7 @@ export class DumpHandler extends ReadHandler<ReadRequest> {
    * @throws ProtocolError
    */
   next(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
-    const { view: id, page } = decodeDumpPageRequest(message.subarray(start, end));
+    const { view: id, page } = dumpPageRequestCodec.decode(message.subarray(start, end));
     const dump = this.#dumps.get(id);
     const isRetry = page === dump?.page;
     const isNext = dump !== undefined && page === dump.page + 1 && (page === 0 || !Array.isArray(dump.last));

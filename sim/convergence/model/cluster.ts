@@ -3,8 +3,8 @@ import {
   type AdminResponse,
   addressOf,
   adminMethod,
-  decodeAdminResponse,
-  encodeAdminRequest,
+  adminRequestCodec,
+  adminResponseCodec,
   evenBoundaries,
   type GroupId,
   type NodeId,
@@ -152,9 +152,9 @@ export class ModelledCluster implements World {
     done: (response: AdminResponse) => void,
   ): void {
     if (this.leader === undefined) return done({ kind: "not_leader" });
-    const body = encodeAdminRequest({ operation, parameters });
+    const body = adminRequestCodec.encode({ operation, parameters });
     this.#operator.call(addressOf(this.leader.id), adminMethod, body, adminTimeoutMs, (result) =>
-      done(result.ok ? decodeAdminResponse(result.body) : { kind: "not_leader" }),
+      done(result.ok ? adminResponseCodec.decode(result.body) : { kind: "not_leader" }),
     );
   }
 

@@ -1,5 +1,5 @@
 import {
-  decodeConfContext,
+  confContextCodec,
   type Frozen,
   firstLogIndex,
   firstLogTerm,
@@ -170,7 +170,7 @@ export class ModelledGroup implements Replicated {
   /** Applies a change of members, unless the Raft host or the state machine would reject it (R6, R10). */
   changeMembers(change: ConfChange): void {
     const { descriptor, leader, on } = this;
-    const context = decodeConfContext(change.context);
+    const context = confContextCodec.decode(change.context);
     if (leader === undefined || this.frozen !== undefined) return;
     if (context.expectedConfVersion !== descriptor.epoch.confVersion) return;
     if (leavesJoint(change) !== isJoint(this.conf)) return;

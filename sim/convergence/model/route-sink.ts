@@ -1,11 +1,11 @@
 import type { PlacementDependencies } from "#placement";
 import {
-  decodeRouteDelta,
   type GroupId,
   type NodeId,
   type Route,
   type RouteDelta,
   type RouteTable,
+  routeDeltaCodec,
 } from "#proto";
 import type { Endpoint } from "./network.ts";
 
@@ -40,7 +40,7 @@ export class RouteSinks {
 
   #decode(body: Uint8Array): RouteDelta {
     if (this.#latest === undefined || Buffer.compare(this.#latest.body, body) !== 0)
-      this.#latest = { body, delta: decodeRouteDelta(body) };
+      this.#latest = { body, delta: routeDeltaCodec.decode(body) };
     return this.#latest.delta;
   }
 }

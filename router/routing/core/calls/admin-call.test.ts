@@ -3,8 +3,8 @@ import {
   type AdminRequest,
   type AdminResponse,
   adminMethod,
-  decodeAdminRequest,
-  encodeAdminResponse,
+  adminRequestCodec,
+  adminResponseCodec,
 } from "#proto";
 import { Fixture, type SentCall } from "../../testing/fixture.ts";
 import type { AdminOutcome } from "./admin-call.ts";
@@ -18,7 +18,7 @@ function send(fixture: Fixture, timeoutMs = 5_000, requested: AdminRequest = req
 }
 
 function answer(call: SentCall | undefined, response: AdminResponse): void {
-  call?.reply(encodeAdminResponse(response));
+  call?.reply(adminResponseCodec.encode(response));
 }
 
 describe("requests to placement", () => {
@@ -27,7 +27,7 @@ describe("requests to placement", () => {
     const outcomes = send(fixture);
     const [call] = fixture.rpc.of(adminMethod);
     expect(call?.node).toBe(1);
-    expect(decodeAdminRequest(call!.body)).toEqual(request);
+    expect(adminRequestCodec.decode(call!.body)).toEqual(request);
     answer(call, { kind: "ok", status: 200, body: { items: [] } });
     expect(outcomes).toEqual([{ kind: "ok", status: 200, body: { items: [] }, servedBy: 1 }]);
   });
@@ -71,7 +71,8 @@ describe("requests to placement", () => {
 
 describe("mutations (R24)", () => {
   const change: AdminRequest = { operation: "shards.split", parameters: { id: 7 } };
-  const keyOf = (call: SentCall | undefined) => decodeAdminRequest(call!.body).parameters["idempotency_key"];
+  const keyOf = (call: SentCall | undefined) =>
+    adminRequestCodec.decode(call!.body).parameters["idempotency_key"];
 
   it("are retried with the same idempotency key, which differs between requests", () => {
     const fixture = new Fixture();

@@ -5,8 +5,8 @@ import {
   type AdminResponse,
   addressOf,
   adminMethod,
-  decodeAdminResponse,
-  encodeAdminRequest,
+  adminRequestCodec,
+  adminResponseCodec,
   type NodeId,
   nodeOf,
   type Outcome,
@@ -69,7 +69,7 @@ export class AdminCall {
   ) {
     this.#context = context;
     this.#isMutation = !isReadOnly(request);
-    this.#body = encodeAdminRequest(this.#isMutation ? withIdempotencyKey(request, context) : request);
+    this.#body = adminRequestCodec.encode(this.#isMutation ? withIdempotencyKey(request, context) : request);
     this.#deadlineMs = context.clock.nowMs() + timeoutMs;
     this.#done = done;
   }
@@ -130,7 +130,7 @@ export class AdminCall {
     const { cache, logger, peers, self, stats } = this.#context;
     let response: AdminResponse;
     try {
-      response = decodeAdminResponse(body);
+      response = adminResponseCodec.decode(body);
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       stats.malformed++;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { appendReadRejection, ByteWriter, cutMethod, decodeCutRequest, emptyTxn, kvMethods } from "#proto";
+import { appendReadRejection, ByteWriter, cutMethod, cutRequestCodec, emptyTxn, kvMethods } from "#proto";
 import {
   Fixture,
   keyspace,
@@ -90,7 +90,7 @@ class Outage extends Fixture {
 
   /** Rejects a step of a snapshot. The healthy shard does so only for a lock. */
   #rejectStep(call: SentCall): void {
-    const isDown = decodeCutRequest(call.body).shard === failing;
+    const isDown = cutRequestCodec.decode(call.body).shard === failing;
     if ((!isDown && this.lock === undefined) || ++this.rejectedSteps > 100_000) return;
     const response = new ByteWriter();
     const result = isDown ? ({ kind: "not_leader" } as const) : ({ kind: "timeout", holder } as const);

@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
 import {
-  decodeRegisterRequest,
   defaultSettings,
-  encodeRegisterReply,
   noBytes,
   placementMethods,
   type RegisterReply,
+  registerReplyCodec,
+  registerRequestCodec,
   type VersionedSettings,
 } from "#proto";
 import { seededRandom, silentLogger } from "#runtime";
@@ -33,7 +33,7 @@ function calls(fixture: Fixture): SentCall[] {
 }
 
 function answer(call: SentCall | undefined, reply: RegisterReply): void {
-  call?.reply(encodeRegisterReply(reply));
+  call?.reply(registerReplyCodec.encode(reply));
 }
 
 describe("a stateless router's registration", () => {
@@ -45,7 +45,7 @@ describe("a stateless router's registration", () => {
     expect(new Set(calls(fixture).map((call) => call.node))).toEqual(new Set([1]));
     expect(calls(fixture).length).toBeGreaterThan(3);
     expect(calls(fixture).length).toBeLessThan(12);
-    const { routes } = decodeRegisterRequest(calls(fixture)[0]!.body);
+    const { routes } = registerRequestCodec.decode(calls(fixture)[0]!.body);
     expect(routes).toEqual({ term: 1, sequence: 1 });
   });
 
@@ -56,7 +56,7 @@ describe("a stateless router's registration", () => {
     fixture.clock.advance(4_000);
     answer(calls(fixture)[1], { kind: "ok", settings: given, clusterVersion: 1 });
     expect(settings).toEqual([given]);
-    expect(decodeRegisterRequest(calls(fixture)[1]!.body).settingsVersion).toBe(9);
+    expect(registerRequestCodec.decode(calls(fixture)[1]!.body).settingsVersion).toBe(9);
   });
 
   it("registers at once when nudged, and again if nudged during a request", () => {

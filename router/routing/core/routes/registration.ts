@@ -1,11 +1,11 @@
 import {
   type Address,
   addressOf,
-  decodeRegisterReply,
-  encodeRegisterRequest,
   noBytes,
   ProtocolError,
   placementMethods,
+  registerReplyCodec,
+  registerRequestCodec,
   supportedClusterVersion,
   type VersionedSettings,
 } from "#proto";
@@ -67,7 +67,7 @@ export class Registration {
       this.#schedule(this.#tryNextMember());
       return;
     }
-    const request = encodeRegisterRequest({
+    const request = registerRequestCodec.encode({
       routes: cache.version,
       settingsVersion: this.#settingsVersion,
       supports: supportedClusterVersion,
@@ -90,7 +90,7 @@ export class Registration {
   #handleResponse(body: Uint8Array): boolean {
     const { cache, logger, onSettings } = this.#options;
     try {
-      const reply = decodeRegisterReply(body);
+      const reply = registerReplyCodec.decode(body);
       if (reply.kind === "not_leader") {
         if (reply.leader !== undefined) {
           cache.setPlacementLeader(reply.leader);

@@ -1,14 +1,13 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
-  decodeRouteTable,
-  encodeRouteDelta,
-  encodeRouteRequest,
-  encodeRouteTable,
   noBytes,
   type Route,
   type RouteTable,
+  routeDeltaCodec,
+  routeRequestCodec,
   routesMethod,
+  routeTableCodec,
   type ShardDescriptor,
 } from "#proto";
 import { Fixture, keyspace, serveRoutes, shard, table } from "../../testing/fixture.ts";
@@ -42,15 +41,15 @@ it("R125: an unhealthy node has a trailing flag, and any other the bytes of earl
     { id: 1, name: "a", http: "b" },
     { id: 2, name: "c", http: "d", isUnhealthy: true },
   ] as const;
-  const bytes = encodeRouteTable(table(1, [], { nodes }));
+  const bytes = routeTableCodec.encode(table(1, [], { nodes }));
   expect(Buffer.from(bytes).toString("hex")).toContain("929301a161a1629402a163a164c3");
-  expect(decodeRouteTable(bytes).nodes).toEqual(nodes);
+  expect(routeTableCodec.decode(bytes).nodes).toEqual(nodes);
 });
 
 describe("deltas", () => {
   it("the next one in sequence is applied from the event channel", () => {
     const fixture = new Fixture();
-    fixture.cache.onEvent(from, encodeRouteDelta(delta(2, [{ shard: shard(7, 0, 256), leader: 3 }])));
+    fixture.cache.onEvent(from, routeDeltaCodec.encode(delta(2, [{ shard: shard(7, 0, 256), leader: 3 }])));
     expect(known(fixture)).toEqual(["7@1.1 by 3"]);
     expect(fixture.cache.version).toEqual({ term: 1, sequence: 2 });
   });
@@ -189,7 +188,7 @@ describe("fetching", () => {
     let received = 0;
     for (let i = 0; i < 10; i++) fixture.cache.afterRefresh(() => received++);
     expect(fixture.rpc.of(routesMethod)).toHaveLength(1);
-    fixture.rpc.of(routesMethod)[0]?.reply(encodeRouteTable(table(2, [])));
+    fixture.rpc.of(routesMethod)[0]?.reply(routeTableCodec.encode(table(2, [])));
     expect(received).toBe(10);
   });
 
@@ -200,7 +199,7 @@ describe("fetching", () => {
     fixture.cache.afterRefresh(() => received.push("long"), 100);
     fixture.clock.advance(10);
     expect(received).toEqual(["short"]);
-    fixture.rpc.of(routesMethod)[0]?.reply(encodeRouteTable(table(2, [])));
+    fixture.rpc.of(routesMethod)[0]?.reply(routeTableCodec.encode(table(2, [])));
     fixture.clock.advance(200);
     expect(received).toEqual(["short", "long"]);
   });
@@ -208,12 +207,15 @@ describe("fetching", () => {
   it("other processes are served the cached table", () => {
     const fixture = new Fixture();
     fixture.cache.serve();
-    const request = encodeRouteRequest({ known: fixture.cache.version, from: { keyspace: 0, key: noBytes } });
+    const request = routeRequestCodec.encode({
+      known: fixture.cache.version,
+      from: { keyspace: 0, key: noBytes },
+    });
     let reply: Uint8Array | undefined;
     fixture.rpc.served.get(routesMethod)?.(from, request, (body) => {
       reply = body;
     });
-    expect(decodeRouteTable(reply!)).toEqual(fixture.cache.table());
+    expect(routeTableCodec.decode(reply!)).toEqual(fixture.cache.table());
   });
 });
 

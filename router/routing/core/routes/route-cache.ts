@@ -3,7 +3,6 @@ import {
   type Address,
   addressOf,
   compareRouteVersions,
-  decodeRouteDelta,
   type GroupId,
   type NodeId,
   nodeOf,
@@ -15,6 +14,7 @@ import {
   type RouteNode,
   type RouteTable,
   type RouteVersion,
+  routeDeltaCodec,
   type ShardDescriptor,
 } from "#proto";
 import { type Cancel, type Clock, jittered, type Logger, type Random, Waiters } from "#runtime";
@@ -221,7 +221,7 @@ export class RouteCache {
   /** Handles a message on the transport's `event` channel: an encoded `RouteDelta`. */
   onEvent(from: Sender, body: Uint8Array): void {
     try {
-      this.applyDelta(decodeRouteDelta(body));
+      this.applyDelta(routeDeltaCodec.decode(body));
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       this.stats.malformed++;

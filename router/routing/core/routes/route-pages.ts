@@ -2,10 +2,6 @@
 import {
   type Address,
   compareRouteVersions,
-  decodeRoutePage,
-  decodeRouteRequest,
-  encodeRoutePage,
-  encodeRouteRequest,
   noBytes,
   ProtocolError,
   type Route,
@@ -16,6 +12,8 @@ import {
   type RouteVersion,
   routeBytes,
   routePageBytes,
+  routePageCodec,
+  routeRequestCodec,
   routesMethod,
   smallTableRoutesMax,
 } from "#proto";
@@ -58,13 +56,13 @@ export function serveRoutePages(
 ): void {
   rpc.serve(routesMethod, (_from, body, reply) => {
     const metadata = metadataOf();
-    const { known, from } = decodeRouteRequest(body);
+    const { known, from } = routeRequestCodec.decode(body);
     // A small table is always sent, because it includes what replicas have said since its version.
     const isKnown = map.size > smallTableRoutesMax && compareRouteVersions(known, metadata.version) >= 0;
     const page = isKnown
       ? { table: { ...metadata, routes: [] }, next: undefined }
       : pageOf(map, metadata, from, routePageBytes);
-    reply(encodeRoutePage(page));
+    reply(routePageCodec.encode(page));
   });
 }
 
@@ -94,17 +92,23 @@ export function fetchRoutePages(
     else done({ kind: "table", table: { ...first, routes: tables.flatMap(({ routes }) => routes) } });
   };
   const request = (from: RoutePosition): void => {
-    rpc.call(to, routesMethod, encodeRouteRequest({ known: known(), from }), pageTimeoutMs, (result) => {
-      if (!result.ok) return done({ kind: "failed" });
-      let page: RoutePage;
-      try {
-        page = decodeRoutePage(result.body);
-      } catch (error) {
-        if (!(error instanceof ProtocolError)) throw error;
-        return done({ kind: "malformed", error });
-      }
-      onPage(page);
-    });
+    rpc.call(
+      to,
+      routesMethod,
+      routeRequestCodec.encode({ known: known(), from }),
+      pageTimeoutMs,
+      (result) => {
+        if (!result.ok) return done({ kind: "failed" });
+        let page: RoutePage;
+        try {
+          page = routePageCodec.decode(result.body);
+        } catch (error) {
+          if (!(error instanceof ProtocolError)) throw error;
+          return done({ kind: "malformed", error });
+        }
+        onPage(page);
+      },
+    );
   };
   request(firstPosition);
 }

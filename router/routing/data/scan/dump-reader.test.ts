@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { appendScanPage, ByteWriter, decodeDumpPageRequest, noBytes } from "#proto";
+import { appendScanPage, ByteWriter, dumpPageRequestCodec, noBytes } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
 import type { Rpc, RpcResult } from "#transport";
 import { RouterStats } from "../../core/outcome.ts";
@@ -10,7 +10,7 @@ function opened(answer: (page: number | undefined) => RpcResult) {
   const requested: (number | undefined)[] = [];
   const rpc: Pick<Rpc, "call" | "send" | "forget"> = {
     call: (_to, _method, body, _timeoutMs, done) => {
-      const { page } = decodeDumpPageRequest(body);
+      const { page } = dumpPageRequestCodec.decode(body);
       requested.push(page);
       clock.after(1, () => done(answer(page)));
     },

@@ -3,7 +3,7 @@ import {
   type Code,
   dumpIdleMs,
   dumpMethods,
-  encodeDumpPageRequest,
+  dumpPageRequestCodec,
   type NodeId,
   ProtocolError,
   readScanResponse,
@@ -38,7 +38,7 @@ export class DumpReader {
   /** Reads the next page. Calls must not overlap. `done` is called once, and never synchronously. */
   next(done: (page: DumpPage) => void): void {
     const { clock, rpc } = this.#context;
-    const body = encodeDumpPageRequest({ view: this.#view, page: this.#page });
+    const body = dumpPageRequestCodec.encode({ view: this.#view, page: this.#page });
     const endMs = clock.nowMs() + dumpIdleMs / 2;
     const send = (): void =>
       rpc.call(addressOf(this.#node), dumpMethods.next, body, attemptMs, (response) => {
@@ -54,7 +54,7 @@ export class DumpReader {
 
   /** Releases the dump without reading the remaining pages. */
   close(): void {
-    const body = encodeDumpPageRequest({ view: this.#view });
+    const body = dumpPageRequestCodec.encode({ view: this.#view });
     this.#context.rpc.call(addressOf(this.#node), dumpMethods.next, body, attemptMs, () => {});
   }
 

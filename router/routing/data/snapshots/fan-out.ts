@@ -4,7 +4,7 @@ import {
   type CutResult,
   type CutStep,
   cutMethod,
-  encodeCutRequest,
+  cutRequestCodec,
   noBytes,
   rangesOverlap,
   readCutResponse,
@@ -120,7 +120,7 @@ class CutCall extends ReplicaReadCall<CutResponse> {
   }
 
   override append(attempt: Attempt, to: ByteWriter): void {
-    to.bytes(encodeCutRequest({ ...this.requestOf(attempt), step: this.#step }));
+    to.bytes(cutRequestCodec.encode({ ...this.requestOf(attempt), step: this.#step }));
   }
 
   protected override handleResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void {

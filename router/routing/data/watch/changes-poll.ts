@@ -5,8 +5,8 @@ import {
   type ChangesRequest,
   type ChangesResult,
   changesMethod,
+  changesRequestCodec,
   decodeChangesResult,
-  encodeChangesRequest,
   type GroupId,
   type KeyRange,
   type NodeId,
@@ -145,7 +145,7 @@ export class ChangesPoll extends WheelTimer {
     const { range, ...rest } = this.#params;
     const { version } = route.shard.epoch;
     const of = { shard: this.#shard, version, keyspace: this.#routes.descriptor.id };
-    const body = encodeChangesRequest({ ...of, ...range, ...rest });
+    const body = changesRequestCodec.encode({ ...of, ...range, ...rest });
     const request = new PollRequest(body, (outcome) => {
       const isOverdue = this.#overdue.includes(request);
       if (typeof outcome !== "string") return this.#onResponse(node, version, outcome, isOverdue);

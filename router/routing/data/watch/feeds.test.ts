@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import {
   changesMethod,
-  decodeChangesRequest,
+  changesRequestCodec,
   encodeChangesResult,
   type KeyRange,
   noBytes,
@@ -26,8 +26,8 @@ function prefix(text: string): readonly KeyRange[] {
   return [{ start, end: prefixEnd(start) ?? noBytes }];
 }
 
-const pollsOf = (b: WatchFixture): ReturnType<typeof decodeChangesRequest>[] =>
-  b.rpc.of(changesMethod).map(({ body }) => decodeChangesRequest(body));
+const pollsOf = (b: WatchFixture): ReturnType<typeof changesRequestCodec.decode>[] =>
+  b.rpc.of(changesMethod).map(({ body }) => changesRequestCodec.decode(body));
 const keysOf = ({ changes }: TestWatcher): string[] => changes.map(({ key }) => String(Buffer.from(key)));
 
 describe.each([

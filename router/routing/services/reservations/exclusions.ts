@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { decodeExclusion, type Exclusion, noBytes, type TxnOp } from "#proto";
+import { type Exclusion, exclusionCodec, noBytes, type TxnOp } from "#proto";
 import { type Cancel, type Clock, Waiters } from "#runtime";
 import type { RpcHandler } from "#transport";
 import type { TxnIntent } from "../../core/txn.ts";
@@ -45,7 +45,7 @@ export class Exclusions {
    * @throws ProtocolError
    */
   readonly serve: RpcHandler = (_from, body, reply) => {
-    this.set(decodeExclusion(body));
+    this.set(exclusionCodec.decode(body));
     reply(noBytes);
   };
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { decodeExclusion, emptyTxn, type ReservationRequest, type TxnOp } from "#proto";
+import { emptyTxn, exclusionCodec, type ReservationRequest, type TxnOp } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
 import { digestOf, Exclusions, heldMax } from "./exclusions.ts";
 import { queueLimits, ReservationQueue } from "./queue.ts";
@@ -12,7 +12,7 @@ function fixture() {
   const exclusions = new Exclusions(clock);
   const queue = new ReservationQueue({
     clock,
-    rpc: { call: (_to, _method, body) => exclusions.set(decodeExclusion(body)) },
+    rpc: { call: (_to, _method, body) => exclusions.set(exclusionCodec.decode(body)) },
     routers: () => ["1"],
   });
   const results = new Map<string, string>();

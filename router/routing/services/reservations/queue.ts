@@ -1,12 +1,12 @@
 import {
   type Address,
-  decodeReservationRequest,
   type Exclusion,
-  encodeExclusion,
   encodeReservationResult,
+  exclusionCodec,
   type ReservationRequest,
   type ReservationResult,
   reservationMethods,
+  reservationRequestCodec,
 } from "#proto";
 import { addCount, type Cancel, type Clock, invariant } from "#runtime";
 import type { Rpc, RpcHandler } from "#transport";
@@ -56,7 +56,7 @@ export class ReservationQueue {
    * @throws ProtocolError
    */
   readonly serve: RpcHandler = (_from, body, reply) =>
-    this.enter(decodeReservationRequest(body), (result) => reply(encodeReservationResult(result)));
+    this.enter(reservationRequestCodec.decode(body), (result) => reply(encodeReservationResult(result)));
 
   /** @param respond - called once, after at most one and a half times the request's `waitMs` */
   enter(request: ReservationRequest, respond: (result: ReservationResult) => void): void {
@@ -135,7 +135,7 @@ export class ReservationQueue {
   /** A lost message costs a conflict, or a wait of at most the TTL, so none is repeated. */
   #announce(exclusion: Exclusion): void {
     const { rpc, routers } = this.#options;
-    const body = encodeExclusion(exclusion);
+    const body = exclusionCodec.encode(exclusion);
     for (const address of routers())
       rpc.call(address, reservationMethods.exclude, body, exclusion.ttlMs, () => {});
   }

@@ -1,12 +1,12 @@
 import {
   addressOf,
   decodeReservationResult,
-  encodeReservationRequest,
   type NodeId,
   type ReservationRequest,
   type ReservationResult,
   reservationLimits,
   reservationMethods,
+  reservationRequestCodec,
 } from "#proto";
 import { Places } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
@@ -103,7 +103,7 @@ export class Reservations {
     const node = this.#queueNode();
     if (node === undefined) return done(unavailable("no node responds"));
     const sentAtMs = clock.nowMs();
-    const body = encodeReservationRequest(request);
+    const body = reservationRequestCodec.encode(request);
     rpc.call(addressOf(node), reservationMethods.reserve, body, timeoutMs, (response) => {
       const result = response.ok ? decodeReservationResult(response.body) : undefined;
       if (result !== undefined) return done(outcomes[result]);

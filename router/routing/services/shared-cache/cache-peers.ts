@@ -3,10 +3,8 @@ import {
   addressOf,
   type CacheRequest,
   type CacheResponse,
-  decodeCacheRequest,
-  decodeCacheResponse,
-  encodeCacheRequest,
-  encodeCacheResponse,
+  cacheRequestCodec,
+  cacheResponseCodec,
   hasFeature,
   nodeOf,
   sharedCacheMethod,
@@ -43,10 +41,10 @@ export class CachePeers {
    * @throws ProtocolError
    */
   readonly serve: RpcHandler = (from, body, reply) => {
-    const request = decodeCacheRequest(body);
+    const request = cacheRequestCodec.decode(body);
     const entries = this.#handlers.get(request.cache)?.(request) ?? [];
     const routers = this.routers().filter((address) => address !== from.address);
-    reply(encodeCacheResponse({ entries, routers }));
+    reply(cacheResponseCodec.encode({ entries, routers }));
   };
 
   /**
@@ -57,7 +55,7 @@ export class CachePeers {
   request(request: CacheRequest, take: (entries: Entries) => boolean, done: () => void): void {
     const { cache, peers, self, clusterVersion } = this.#context;
     if (!hasFeature(clusterVersion(), "sharedCaches")) return done();
-    const body = encodeCacheRequest(request);
+    const body = cacheRequestCodec.encode(request);
     const called = new Set<Address>(self === undefined ? [] : [addressOf(self)]);
     let open = 0;
     let isDone = false;
@@ -88,7 +86,7 @@ export class CachePeers {
       const node = nodeOf(address);
       if (!result.ok && result.reason === "timeout" && node !== undefined)
         peers.recordTimeout(node, sentAtMs);
-      done(result.ok ? tryDecode(decodeCacheResponse, result.body) : undefined);
+      done(result.ok ? tryDecode(cacheResponseCodec.decode, result.body) : undefined);
     });
   }
 }

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { decodeCacheRequest, decodeCacheResponse, encodeCacheRequest, encodeCacheResponse } from "#proto";
+import { cacheRequestCodec, cacheResponseCodec } from "#proto";
 import { SharedCache } from "./shared-cache.ts";
 
 const alone = { register: () => {}, request: () => {} };
@@ -22,8 +22,8 @@ it("the messages keep their bytes", () => {
   const request = { cache: "c", owner: "o", action: "get", names: ["n"] };
   const response = { entries: [["n", "\xff"]], routers: ["r"] } as const;
   const [sent, received] = ["94a163a16fa367657491a16e", "929192a16ea2c3bf91a172"];
-  expect(Buffer.from(encodeCacheRequest(request)).toString("hex")).toBe(sent);
-  expect(Buffer.from(encodeCacheResponse(response)).toString("hex")).toBe(received);
-  expect(decodeCacheRequest(Buffer.from(sent, "hex"))).toEqual(request);
-  expect(decodeCacheResponse(Buffer.from(received, "hex"))).toEqual(response);
+  expect(Buffer.from(cacheRequestCodec.encode(request)).toString("hex")).toBe(sent);
+  expect(Buffer.from(cacheResponseCodec.encode(response)).toString("hex")).toBe(received);
+  expect(cacheRequestCodec.decode(Buffer.from(sent, "hex"))).toEqual(request);
+  expect(cacheResponseCodec.decode(Buffer.from(received, "hex"))).toEqual(response);
 });

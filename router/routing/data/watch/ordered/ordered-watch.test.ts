@@ -1,7 +1,7 @@
 // @module-tag slow
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import { type Change, type CommitId, changesMethod, decodeChangesRequest, kvMethods } from "#proto";
+import { type Change, type CommitId, changesMethod, changesRequestCodec, kvMethods } from "#proto";
 import { seededRandom } from "#runtime";
 import { table } from "../../../testing/fixture.ts";
 import { everything, type Received, TestWatcher, WatchFixture } from "../../../testing/watch-fixture.ts";
@@ -373,7 +373,7 @@ describe("idle shards", () => {
     b.rpc.onCall = (call) => {
       if (call.method !== changesMethod) return onCall(call);
       b.rpc.onCall = onCall;
-      b.clock.after(1, () => b.cache.setLeader(decodeChangesRequest(call.body).shard, 3));
+      b.clock.after(1, () => b.cache.setLeader(changesRequestCodec.decode(call.body).shard, 3));
     };
     b.put("h");
     b.clock.advance(300);
