@@ -7,7 +7,7 @@
  * This file is the entry `#runtime/text`, so that programs that read no text do not load the decoders.
  * @module
  */
-import { getBOMEncoding, legacyHookDecode, TextDecoder } from "@exodus/bytes/encoding.js";
+import { getBOMEncoding, legacyHookDecode, TextDecoder } from "@exodus/bytes/encoding-lite.js";
 import { TextError } from "./text-error.ts";
 
 /** Limit of a file that is read in one piece. */

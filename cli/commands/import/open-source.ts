@@ -1,4 +1,6 @@
 /** Chooses the reader. Each third-party parser or client is loaded only for its own format. @module */
+// This entry adds the multi-byte encodings, such as Shift JIS, to the decoder that `#runtime/text` uses.
+import "@exodus/bytes/encoding.js";
 import type { Timers } from "#backup";
 import { TextError } from "#runtime";
 import { decodeChunks, decodeHead } from "#runtime/text";

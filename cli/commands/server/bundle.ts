@@ -22,11 +22,11 @@ export async function loadServer(): Promise<Server> {
     filename,
   });
   // This dependency has only ES modules, which Node 22 can require only from 22.12.
-  const encoding = await import("@exodus/bytes/encoding.js");
+  const encoding = await import("@exodus/bytes/encoding-lite.js");
   const require = createRequire(filename);
   run(
     exports,
-    (name: string) => (name === "@exodus/bytes/encoding.js" ? encoding : require(name)),
+    (name: string) => (name === "@exodus/bytes/encoding-lite.js" ? encoding : require(name)),
     bundleUrl.href,
   );
   return exports as Server;
