@@ -192,28 +192,23 @@ describe("over HTTP", () => {
     expect(exported()).not.toMatch(/private|secret/);
   });
 
-  it(
-    "puts each call's own span into the slow log, alone and in a shared request",
-    async () => {
-      for (const disk of cluster.disks.values()) disk.faults.syncDelayMs = () => 250;
-      onTestFinished(() => {
-        for (const disk of cluster.disks.values()) disk.faults.syncDelayMs = () => 0;
-      });
-      // The log takes ten lines a second.
-      cluster.clock.advance(1_000);
-      slowLines.length = 0;
-      const kv = client();
-      // The fast path caches a connection's headers, so the second call must not get the first one's.
-      await putAll(kv, ["private-a"]);
-      await putAll(kv, ["private-a"]);
-      await putAll(kv);
-      const expected = named("put default").map(
-        (span) => `00-${span.spanContext().traceId}-${idOf(span)}-01`,
-      );
-      expect(expected).toHaveLength(10);
-      expect(slowLines.map(({ traceparent }) => traceparent).sort()).toEqual(expected.sort());
-    },
-  );
+  it("puts each call's own span into the slow log, alone and in a shared request", async () => {
+    for (const disk of cluster.disks.values()) disk.faults.syncDelayMs = () => 250;
+    onTestFinished(() => {
+      for (const disk of cluster.disks.values()) disk.faults.syncDelayMs = () => 0;
+    });
+    // The log takes ten lines a second.
+    cluster.clock.advance(1_000);
+    slowLines.length = 0;
+    const kv = client();
+    // The fast path caches a connection's headers, so the second call must not get the first one's.
+    await putAll(kv, ["private-a"]);
+    await putAll(kv, ["private-a"]);
+    await putAll(kv);
+    const expected = named("put default").map((span) => `00-${span.spanContext().traceId}-${idOf(span)}-01`);
+    expect(expected).toHaveLength(10);
+    expect(slowLines.map(({ traceparent }) => traceparent).sort()).toEqual(expected.sort());
+  });
 });
 
 describe("in a test cluster", () => {

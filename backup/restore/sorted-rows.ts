@@ -4,6 +4,7 @@
  */
 
 import { bytesOf } from "#proto/responses";
+import { partitionPoint } from "#runtime";
 import type { TextLine } from "#runtime/text";
 import type { TemporaryFiles } from "../base/files.ts";
 import { Spool } from "../base/spool.ts";
@@ -228,14 +229,8 @@ async function* merge(runs: readonly Run[]): AsyncIterable<readonly Entry[]> {
   /** The cursor with the next entry is last. */
   const cursors: Cursor[] = [];
   const insert = (cursor: Cursor): void => {
-    let low = 0;
-    let high = cursors.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (cursors[middle]?.precedes(cursor) === true) high = middle;
-      else low = middle + 1;
-    }
-    cursors.splice(low, 0, cursor);
+    const at = partitionPoint(cursors, (other) => !other.precedes(cursor));
+    cursors.splice(at, 0, cursor);
   };
   for (const [i, run] of runs.entries()) {
     const cursor = new Cursor(run, runs.length - i);

@@ -10,7 +10,6 @@ import {
   nodeOf,
   nodeReportCodec,
   type Order,
-  ProtocolError,
   placementGroup,
   placementMethods,
   type ReplicaReport,
@@ -18,6 +17,7 @@ import {
   reportReplyCodec,
   type Settings,
   type Tier,
+  tryDecode,
 } from "#proto";
 import type { GroupView } from "#raft/host";
 import type { Cancel } from "#runtime";
@@ -273,13 +273,9 @@ export class Agent {
   }
 
   #decode(from: NodeId, body: Uint8Array): ReportReply | undefined {
-    try {
-      return reportReplyCodec.decode(body);
-    } catch (error) {
-      if (!(error instanceof ProtocolError)) throw error;
-      this.#parts.logger.warn({ from, err: error }, "dropped a malformed report reply");
-      return undefined;
-    }
+    return tryDecode(reportReplyCodec.decode, body, (err) =>
+      this.#parts.logger.warn({ from, err }, "dropped a malformed report reply"),
+    );
   }
 
   #onAccepted(

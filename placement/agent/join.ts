@@ -9,7 +9,6 @@ import {
   joinReplyCodec,
   joinRequestCodec,
   type NodeId,
-  ProtocolError,
   previousClusterVersion,
   supportedClusterVersion,
   tryDecode,
@@ -43,19 +42,11 @@ export interface JoinMember {
 export function serveJoins(joins: Pick<JoinExchange, "serve">, member: JoinMember): void {
   joins.serve((from, body, replyBytes) => {
     const reply = (response: JoinReply): void => replyBytes(joinReplyCodec.encode(response));
-    const request = readRequest(member, from, body);
+    const request = tryDecode(joinRequestCodec.decode, body, (err) =>
+      member.logger.warn({ from, err }, "dropped a malformed join request"),
+    );
     if (request !== undefined) handleJoin(member, from, request, reply);
   });
-}
-
-function readRequest(member: JoinMember, from: Address, body: Uint8Array): JoinRequest | undefined {
-  try {
-    return joinRequestCodec.decode(body);
-  } catch (error) {
-    if (!(error instanceof ProtocolError)) throw error;
-    member.logger.warn({ from, err: error }, "dropped a malformed join request");
-    return undefined;
-  }
 }
 
 function handleJoin(

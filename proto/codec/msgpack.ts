@@ -44,13 +44,21 @@ export function decodeRaw(bytes: Uint8Array): unknown {
   return decodeWith(rawDecoder, bytes);
 }
 
-/** Calls a decoder, and returns undefined instead of its `ProtocolError`. */
-export function tryDecode<T>(read: (bytes: Uint8Array) => T, bytes: Uint8Array): T | undefined {
+/**
+ * Calls a decoder, and returns undefined instead of its `ProtocolError`.
+ * @param onMalformed - receives that error
+ */
+export function tryDecode<T>(
+  read: (bytes: Uint8Array) => T,
+  bytes: Uint8Array,
+  onMalformed?: (error: ProtocolError) => void,
+): T | undefined {
   try {
     return read(bytes);
   } catch (error) {
-    if (error instanceof ProtocolError) return undefined;
-    throw error;
+    if (!(error instanceof ProtocolError)) throw error;
+    onMalformed?.(error);
+    return undefined;
   }
 }
 

@@ -5,12 +5,12 @@ import {
   type LeaseMembers,
   latin1Of,
   leaseKeysMax,
-  ProtocolError,
   type PutOp,
   type StoredValue,
   type TxnOp,
   type TxnOpFailure,
   type TxnOpResult,
+  tryDecode,
 } from "#proto";
 import type { WriteSet } from "../store/write-set.ts";
 
@@ -49,12 +49,7 @@ export function changeMembers(
 
 /** Apply must not throw at a row of another format (R12). */
 function membersIn(row: StoredValue | undefined): LeaseMembers | undefined {
-  try {
-    return row && decodeLeaseMembers(row.value);
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined;
-    throw error;
-  }
+  return row && tryDecode(decodeLeaseMembers, row.value);
 }
 
 /** Deletes the key, or detaches one that outlives its lease, but only if it still names the lease (R63). */

@@ -43,7 +43,10 @@ it("R111: healthy shards serve every kind of call beside shards without a quorum
   expectExercised(deadShard, ["healthy: scan", "healthy: transaction"]));
 
 it("R141: an upgrade from too old a release proposes nothing early, and loses nothing", () =>
-  expectExercised(barrier, ["writes rejected behind the barrier", "parts that were prepared at the barrier"]));
+  expectExercised(barrier, [
+    "writes rejected behind the barrier",
+    "parts that were prepared at the barrier",
+  ]));
 
 it("R62: a Consul lock can be acquired after its lock delay, and not before", () =>
   expectExercised(lockDelay, [

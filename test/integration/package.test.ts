@@ -493,7 +493,10 @@ describe("the client and the adapters", () => {
     };
     for (const entry of [name, `${name}/keyv`])
       for (const load of [`require("${entry}")`, `await import("${entry}")`])
-        expect([await loadsUndici(load), await loadsUndici(load, "-C", "workerd")]).toEqual(["true\n", "false\n"]);
+        expect([await loadsUndici(load), await loadsUndici(load, "-C", "workerd")]).toEqual([
+          "true\n",
+          "false\n",
+        ]);
   });
 
   it("trace with the provider that an older API than their own has registered, in both forms", async () => {

@@ -10,7 +10,7 @@ import {
   type NodeId,
   nodeOf,
   type Outcome,
-  ProtocolError,
+  tryDecode,
 } from "#proto";
 import { type Cancel, jittered } from "#runtime";
 import type { RpcResult } from "#transport";
@@ -128,16 +128,11 @@ export class AdminCall {
 
   #onResponse(node: NodeId | undefined, body: Uint8Array): void {
     const { cache, logger, peers, self, stats } = this.#context;
-    let response: AdminResponse;
-    try {
-      response = adminResponseCodec.decode(body);
-    } catch (error) {
-      if (!(error instanceof ProtocolError)) throw error;
+    let response = tryDecode(adminResponseCodec.decode, body, (err) => {
       stats.malformed++;
-      logger.warn({ node, err: error }, "malformed response from placement");
-      this.#tryNextMember(node);
-      return;
-    }
+      logger.warn({ node, err }, "malformed response from placement");
+    });
+    if (response === undefined) return this.#tryNextMember(node);
     if (response.kind === "error" && response.code === "unavailable") {
       // The leader just lost leadership, or is waiting for node reports. Its proposal may still commit.
       if (this.#isMutation) this.#mayBeApplied = true;

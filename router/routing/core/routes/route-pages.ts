@@ -3,7 +3,7 @@ import {
   type Address,
   compareRouteVersions,
   noBytes,
-  ProtocolError,
+  type ProtocolError,
   type Route,
   type RouteMetadata,
   type RoutePage,
@@ -16,6 +16,7 @@ import {
   routeRequestCodec,
   routesMethod,
   smallTableRoutesMax,
+  tryDecode,
 } from "#proto";
 import type { Rpc } from "#transport";
 import type { RouteMap } from "./route-map.ts";
@@ -92,23 +93,14 @@ export function fetchRoutePages(
     else done({ kind: "table", table: { ...first, routes: tables.flatMap(({ routes }) => routes) } });
   };
   const request = (from: RoutePosition): void => {
-    rpc.call(
-      to,
-      routesMethod,
-      routeRequestCodec.encode({ known: known(), from }),
-      pageTimeoutMs,
-      (result) => {
-        if (!result.ok) return done({ kind: "failed" });
-        let page: RoutePage;
-        try {
-          page = routePageCodec.decode(result.body);
-        } catch (error) {
-          if (!(error instanceof ProtocolError)) throw error;
-          return done({ kind: "malformed", error });
-        }
-        onPage(page);
-      },
-    );
+    const body = routeRequestCodec.encode({ known: known(), from });
+    rpc.call(to, routesMethod, body, pageTimeoutMs, (result) => {
+      if (!result.ok) return done({ kind: "failed" });
+      const page = tryDecode(routePageCodec.decode, result.body, (error) =>
+        done({ kind: "malformed", error }),
+      );
+      if (page !== undefined) onPage(page);
+    });
   };
   request(firstPosition);
 }

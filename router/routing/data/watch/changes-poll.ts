@@ -10,8 +10,8 @@ import {
   type GroupId,
   type KeyRange,
   type NodeId,
-  ProtocolError,
   type ShardDescriptor,
+  tryDecode,
 } from "#proto";
 import { jittered } from "#runtime";
 import { Request, type RpcFailure } from "#transport";
@@ -194,16 +194,12 @@ export class ChangesPoll extends WheelTimer {
   #onResponse(node: NodeId, version: number, body: Uint8Array, isOverdue: boolean): void {
     const { cache, logger, peers, stats } = this.#context;
     peers.recordResponse(node);
-    let result: ChangesResult;
-    try {
-      result = decodeChangesResult(body);
-    } catch (error) {
-      if (!(error instanceof ProtocolError)) throw error;
+    const result = tryDecode(decodeChangesResult, body, (err) => {
       stats.malformed++;
-      logger.warn({ node, err: error }, "malformed response from a shard");
+      logger.warn({ node, err }, "malformed response from a shard");
       if (!isOverdue) this.#tryAnother(node, "a replica sent a malformed response");
-      return;
-    }
+    });
+    if (result === undefined) return;
     // Anything else is left to the request that has replaced the overdue one.
     if (isOverdue && (result.kind !== "changes" || result.shard !== undefined)) return;
     switch (result.kind) {

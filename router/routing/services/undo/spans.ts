@@ -1,3 +1,5 @@
+import { partitionPoint } from "#runtime";
+
 /** Commit times from the first to the last, both inclusive, in µs since 1970. */
 export type Span = readonly [first: number, last: number];
 
@@ -44,14 +46,8 @@ export class Spans {
 
   /** The first span that ends at or after a time. */
   #reaching(micros: number): Span | undefined {
-    let low = 0;
-    let high = this.#spans.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((this.#spans[middle] as Span)[1] < micros) low = middle + 1;
-      else high = middle;
-    }
-    return this.#spans[low];
+    const ended = partitionPoint(this.#spans, ([, lastMicros]) => lastMicros < micros);
+    return this.#spans[ended];
   }
 }
 
