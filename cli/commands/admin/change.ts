@@ -2,7 +2,6 @@ import type { ApiType } from "#proto";
 import { asDocument, type Document, print } from "../../api/documents.ts";
 import { dryRun, json, plan as planId, wait } from "../../args/flags.ts";
 import type { Context } from "../../command.ts";
-import { exitCodes } from "../../exit-codes.ts";
 import { planText, warningsText } from "../../output/plan.ts";
 import { follow } from "../../output/progress.ts";
 
@@ -55,17 +54,16 @@ export async function followPlan(
   return await followOrPrint(context, operation, plan, done);
 }
 
-function followOrPrint(
+async function followOrPrint(
   context: Context,
   operation: string,
   started: Document,
   done: string,
 ): Promise<number> {
-  if (context.values.get(wait, true)) return follow(context, operation, done);
-  print(
+  if (context.values.get(wait, true)) return await follow(context, operation, done);
+  return print(
     context,
     started,
     () => `started operation ${operation}; follow it with: kvorum operations wait ${operation}\n`,
   );
-  return Promise.resolve(exitCodes.ok);
 }

@@ -18,7 +18,7 @@ const hostsMin = 3;
 
 export function placementFindings(cluster: ApiType<"Cluster">): Finding[] {
   const findings: Finding[] = [];
-  for (const [kind, { survives, reason }] of Object.entries(cluster.survival ?? {})) {
+  for (const [kind, { survives, reason }] of Object.entries(cluster.survival)) {
     if (typeof survives === "boolean")
       findings.push({ check: `${kind}s`, verdict: survives ? "ok" : "warning", detail: show(reason) });
   }
@@ -37,7 +37,7 @@ export function emptyNodeFindings(
 ): Finding[] {
   const absent = new Set(unreachable.map(({ name }) => name));
   const cores = new Set(nodes.filter(({ labels }) => coreLabel in labels).map(({ name }) => name));
-  return (cluster.empty_nodes ?? []).flatMap(({ nodes: empty, cause, reason }): Finding[] => {
+  return cluster.empty_nodes.flatMap(({ nodes: empty, cause, reason }): Finding[] => {
     const names = empty.filter((name) => !absent.has(name));
     if (names.length === 0) return [];
     const isSpare = cause === "too_few_shards" && (isDevelopment || names.every((name) => cores.has(name)));

@@ -27,6 +27,7 @@ const nodesOn = (...hosts: string[]): object[] =>
   hosts.map((host, id) => ({ id, name: `n${id}`, http: "127.0.0.1:1", labels: { host, [coreLabel]: "1" } }));
 const versions = (node: string, nats: string): string =>
   `kvorum_process_nodejs_info{version="${node}"} 1\nkvorum_transport_server_info{version="${nats}"} 1\n`;
+const archive = { id: "5b1c9e0f7a2d", location: "/archive", state: "ok", gap_count: 0 };
 const ofMachine = ["node", "nats-server"];
 
 /** Runs doctor, which must exit with 0. The free space of this machine is no part of the result. */
@@ -36,7 +37,7 @@ async function warningsOf(
 ): Promise<string[]> {
   const { cluster, nodes = nodesOn("a", "b", "c"), keyspaces = [], shards = [], metrics = "" } = site;
   const documents: Record<string, object> = {
-    cluster: { ...healthyCluster, cluster: "prod", config: { replicas: 3 }, ...cluster },
+    cluster: { ...healthyCluster, cluster: "prod", config: { replicas: 3 }, archives: [archive], ...cluster },
     nodes: { items: nodes.map((node) => ({ labels: {}, ...node })) },
     keyspaces: { items: keyspaces },
     "shards?state=under_replicated": { items: shards },

@@ -97,12 +97,12 @@ async function cluster(context: Context): Promise<ClusterFindings> {
       ...emptyNodeFindings(survey, isDevelopment),
       ...(await emptyShardFindings(admin, found)),
       ...(await historyFindings(admin, found)),
-      ...scrubHealth(found),
+      scrubHealth(found),
       ...shardClockFindings(found),
       ...closure(found),
       ...(found.standby === true ? [await standbyHealth(context)] : []),
       ...(isDevelopment ? [] : missingArchive(found)),
-      ...(found.archives ?? []).map(archiveHealth),
+      ...found.archives.map(archiveHealth),
     ];
     const nodes = troubles.map(({ kind, detail }) => ({ ...nodeChecks[kind], detail }));
     return { nodes, others, isDevelopment };
@@ -146,16 +146,15 @@ async function standbyHealth(context: Context): Promise<Finding> {
   }
 }
 
-function scrubHealth({ scrub }: ApiType<"Cluster">): Finding[] {
-  if (scrub === undefined) return [];
+function scrubHealth({ scrub }: ApiType<"Cluster">): Finding {
   const { mismatch, overdue } = scrub;
   const verdict = mismatch > 0 ? "failed" : overdue > 0 ? "warning" : "ok";
-  return [{ check: "scrub", verdict, detail: scrubText(scrub) }];
+  return { check: "scrub", verdict, detail: scrubText(scrub) };
 }
 
 /** A standby needs none, because it follows the archive of its primary. */
 function missingArchive({ archives, standby }: ApiType<"Cluster">): Finding[] {
-  if (archives?.length !== 0 || standby === true) return [];
+  if (archives.length > 0 || standby === true) return [];
   const detail =
     "none is recorded, so the data cannot be restored to a point in time: run kvorum backup DEST --follow";
   return [{ check: "archive", verdict: "warning", detail }];
@@ -167,18 +166,9 @@ function archiveHealth(archive: Archive): Finding {
   return { check: "archive", verdict, detail: archiveText(archive) };
 }
 
-function shardHealth({ shards, shard_conditions: conditions }: ApiType<"Cluster">): Finding {
+function shardHealth({ shards, shard_conditions: { user, internal } }: ApiType<"Cluster">): Finding {
   const { total, leaderless, under_replicated: underReplicated } = shards;
   const detail = `${total} total, ${leaderless} leaderless, ${underReplicated} under-replicated`;
-  // A node of 0.10.0 reports no conditions, and so does not tell an outage from a routine change.
-  const groups = conditions
-    ? [conditions.user, conditions.internal]
-    : [{ unavailable: leaderless, degraded: underReplicated }];
-  const has = (condition: "unavailable" | "degraded"): boolean =>
-    groups.some((group) => group[condition] > 0);
-  return {
-    check: "shards",
-    verdict: has("unavailable") ? "failed" : has("degraded") ? "warning" : "ok",
-    detail,
-  };
+  if (user.unavailable + internal.unavailable > 0) return { check: "shards", verdict: "failed", detail };
+  return { check: "shards", verdict: user.degraded + internal.degraded > 0 ? "warning" : "ok", detail };
 }

@@ -2,12 +2,14 @@
  * The nodes in trouble, which `kvorum status` and `kvorum doctor` name first.
  * @module
  */
+
 import type { ApiType } from "#proto";
 import { type NodeFinding, nodeFindings } from "#proto/findings";
 import { openAdmin } from "../../api/admin.ts";
 import type { Context } from "../../command.ts";
 import { CommandError } from "../../exit-codes.ts";
 import { ageText } from "./archives.ts";
+import { fetchFullStatus } from "./cluster-status.ts";
 
 type Node = ApiType<"Node">;
 
@@ -42,7 +44,7 @@ export async function surveyCluster(context: Context): Promise<Survey> {
   const startMs = io.nowMs();
   let endMs: number | undefined;
   for (; ; await io.sleep(pollMs)) {
-    const [cluster, listed] = await Promise.all([admin.getCluster(), admin.listNodes().catch(asValue)]);
+    const [cluster, listed] = await Promise.all([fetchFullStatus(admin), admin.listNodes().catch(asValue)]);
     if (listed instanceof CommandError) {
       const detail = `the state of each node is unknown: ${listed.message}`;
       return { cluster, nodes: [], unreachable: [], troubles: [{ kind: "not checked", detail }] };

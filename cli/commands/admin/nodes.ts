@@ -34,7 +34,7 @@ const columns: readonly Column<ApiType<"Node">>[] = [
   { title: "LABELS", cell: (node) => labelText(node.labels) },
 ];
 
-function labelText(labels: Readonly<Record<string, unknown>> = {}): string {
+function labelText(labels: ApiType<"Node">["labels"]): string {
   return Object.entries(labels)
     .map(([key, label]) => `${key}=${label}`)
     .join(",");

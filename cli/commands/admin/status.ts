@@ -2,12 +2,13 @@ import { describeClosure } from "#backup";
 import type { ApiType } from "#proto";
 import { plural } from "#runtime";
 import { openAdmin } from "../../api/admin.ts";
-import { print } from "../../api/documents.ts";
+import { print, printFields } from "../../api/documents.ts";
 import { json, keyspace } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { bytesText, facts, show } from "../../output/table.ts";
 import { type Archive, archiveText } from "./archives.ts";
+import { fetchAnyStatus } from "./cluster-status.ts";
 import { surveyCluster } from "./node-health.ts";
 import { scrubText } from "./scrub.ts";
 import { orWithoutQuorum } from "./without-quorum.ts";
@@ -15,9 +16,8 @@ import { orWithoutQuorum } from "./without-quorum.ts";
 /** `kvorum status` */
 export const status: Run = orWithoutQuorum(async (context) => {
   // The JSON is the server's document, which names no node.
-  const { cluster, troubles } = context.values.get(json, false)
-    ? { cluster: await openAdmin(context).getCluster(), troubles: [] }
-    : await surveyCluster(context);
+  if (context.values.get(json, false)) return printFields(context, await fetchAnyStatus(openAdmin(context)));
+  const { cluster, troubles } = await surveyCluster(context);
   const { placement, nodes, shards, can_lose: canLose } = cluster;
   const standby =
     cluster.standby === true
@@ -38,17 +38,15 @@ export const status: Run = orWithoutQuorum(async (context) => {
       ...conditionFacts(cluster.shard_conditions),
       ["can lose", `${plural(canLose.nodes, "node")}: ${canLose.reason}`],
       ...survivalFacts(cluster),
-      ...scrubFacts(cluster),
+      ["scrub", scrubText(cluster.scrub) + (cluster.config["scrub_interval_ms"] === 0 ? "; turned off" : "")],
       ...archiveFacts(cluster.archives),
       ...tierFacts(cluster.tiers),
     ]),
   );
 });
 
-/** What the counts of the shards mean, if not all are healthy. A node of 0.10.0 does not say. */
-function conditionFacts(conditions: ApiType<"Cluster">["shard_conditions"]): [string, unknown][] {
-  if (conditions === undefined) return [];
-  const { user, internal, outage } = conditions;
+/** What the counts of the shards mean, if not all are healthy. */
+function conditionFacts({ user, internal, outage }: ApiType<"ShardConditions">): [string, unknown][] {
   const lines: [string, unknown][] = [];
   if (outage !== undefined) {
     const shards = plural(user.unavailable + internal.unavailable, "shard");
@@ -70,26 +68,18 @@ function conditionFacts(conditions: ApiType<"Cluster">["shard_conditions"]): [st
 }
 
 function survivalFacts({ survival }: ApiType<"Cluster">): [string, unknown][] {
-  if (survival === undefined) return [];
   return Object.entries(survival).map(([kind, { survives, reason }]) => {
     const verdict = survives === true ? "tolerated" : survives === false ? "not tolerated" : "not checked";
     return [`${kind} loss`, `${verdict}: ${reason}`];
   });
 }
 
-function scrubFacts({ scrub, config }: ApiType<"Cluster">): [string, unknown][] {
-  if (scrub === undefined) return [];
-  return [["scrub", scrubText(scrub) + (config["scrub_interval_ms"] === 0 ? "; turned off" : "")]];
-}
-
-function archiveFacts(archives: readonly Archive[] | undefined): [string, unknown][] {
-  if (archives === undefined) return [];
+function archiveFacts(archives: readonly Archive[]): [string, unknown][] {
   if (archives.length === 0) return [["archive", "none is recorded"]];
   return archives.map((archive) => ["archive", archiveText(archive)]);
 }
 
-function tierFacts(tiers: ApiType<"Cluster">["tiers"]): [string, unknown][] {
-  if (tiers === undefined) return [];
+function tierFacts(tiers: ApiType<"Tiers">): [string, unknown][] {
   const lines = (["hot", "warm", "cold"] as const).map((name): [string, unknown] => {
     const { nodes, bytes, read_share: share } = tiers[name];
     const place = name === "hot" ? "in memory" : `on ${plural(nodes, "node")}`;
