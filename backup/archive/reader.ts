@@ -20,7 +20,15 @@ import {
 } from "./archive-index.ts";
 import { readManifest, readParts, type StoredPart } from "./bases.ts";
 import { findLostMarker } from "./lost-marker.ts";
-import { DamageError, type Marker, markerName, readAhead, readMarker, segmentName } from "./objects.ts";
+import {
+  asDamage,
+  DamageError,
+  type Marker,
+  markerName,
+  readAhead,
+  readMarker,
+  segmentName,
+} from "./objects.ts";
 import {
   type ArchivedTransaction,
   backlogOf,
@@ -417,11 +425,8 @@ export class Archive {
 
   async #intactHead(from: number, to: number): Promise<Segment["head"] | undefined> {
     for (let number = from; number <= to; number++) {
-      try {
-        return (await readSegment(this.store, this.id, number)).head;
-      } catch (error) {
-        if (!(error instanceof DamageError)) throw error;
-      }
+      const segment = await readSegment(this.store, this.id, number).catch(asDamage);
+      if (!(segment instanceof DamageError)) return segment.head;
     }
     return undefined;
   }

@@ -184,12 +184,8 @@ function isBacklog(value: unknown): boolean {
 
 /** The time at which a segment ends; 0 if the segment is damaged. */
 export async function segmentEnd(store: Store, archive: string, number: number): Promise<number> {
-  try {
-    return (await readSegment(store, archive, number)).head.untilMicros;
-  } catch (error) {
-    asDamage(error);
-    return 0;
-  }
+  const segment = await readSegment(store, archive, number).catch(asDamage);
+  return segment instanceof DamageError ? 0 : segment.head.untilMicros;
 }
 
 /** The numbers of the stored segments. A folder is listed only when the consumer gets to it. */

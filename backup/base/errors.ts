@@ -1,4 +1,4 @@
-import type { Failure, Problem } from "#proto/responses";
+import { errorCode, type Failure, type Problem } from "#proto/responses";
 
 /** An expected failure, with a message for the operator. The command maps its kind to an exit code. */
 export class BackupError extends Error {
@@ -30,6 +30,23 @@ export class KeyError extends BackupError {
 
 export function hasCode(error: unknown, code: string): boolean {
   return error instanceof ClusterError && error.problem.code === code;
+}
+
+/**
+ * Turns an expected failure into no result.
+ * @throws any other error
+ */
+export function asUndefined(error: unknown): undefined {
+  if (error instanceof BackupError) return undefined;
+  throw error;
+}
+
+/** @returns undefined if the operation fails with one of these codes of the operating system or of S3 */
+export function unless<T>(codes: readonly string[], operation: Promise<T>): Promise<T | undefined> {
+  return operation.catch((error: unknown) => {
+    if (codes.includes(errorCode(error))) return undefined;
+    throw error;
+  });
 }
 
 /** Whether the same request may succeed later without the operator's help. */

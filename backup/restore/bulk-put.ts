@@ -2,6 +2,7 @@
  * Bulk writes for `import` and `restore`, with the outcome of every row.
  * @module
  */
+
 import { type Backoff, backoffMs } from "#client/shared";
 import { ttlMsMax, valueBytesMax } from "#proto";
 import {
@@ -15,9 +16,10 @@ import {
   type Problem,
   plainText,
 } from "#proto/responses";
+import { documentOf } from "../archive/objects.ts";
 import { type Api, type Cluster, getSettings, longRequestMsMax, type Request } from "../base/cluster.ts";
 import { type Environment, type Timers, wallMs } from "../base/environment.ts";
-import { BackupError, ClusterError } from "../base/errors.ts";
+import { asUndefined, BackupError, ClusterError } from "../base/errors.ts";
 import { patientApi } from "../base/patient-api.ts";
 import type { JsonBytes, Row } from "../format/rows.ts";
 
@@ -260,23 +262,11 @@ export async function runBatch(
     harmless: true,
     onUnknown,
   });
-  try {
-    const results = documentsOf(asDocument(parsed(new TextDecoder().decode(body)))["results"]);
-    if (results.length === ops.length) return results;
-    throw new BackupError("failed", "the response lacks the results: is this a Kvorum node?");
-  } catch (error) {
-    // The request was accepted, so it may have been applied.
-    onUnknown();
-    throw error;
-  }
-}
-
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    throw new BackupError("failed", "the response is not JSON: is this a Kvorum node?");
-  }
+  const results = documentsOf(documentOf(new TextDecoder().decode(body))["results"]);
+  if (results.length === ops.length) return results;
+  // The request was accepted, so it may have been applied.
+  onUnknown();
+  throw new BackupError("failed", "the response lacks the results: is this a Kvorum node?");
 }
 
 function singlePut(base: string, row: Row, nowMs: number): Request {
@@ -330,12 +320,8 @@ async function holds(api: Api, base: string, { key, value }: Write): Promise<boo
  * @throws BackupError
  */
 export async function checkValueSize(cluster: Cluster, bytes: number, describe: string): Promise<void> {
-  let limit: unknown;
-  try {
-    limit = (await getSettings(cluster))["max_value_bytes"];
-  } catch (error) {
-    if (!(error instanceof BackupError)) throw error;
-  }
+  const settings = await getSettings(cluster).catch(asUndefined);
+  const limit = settings?.["max_value_bytes"];
   if (typeof limit !== "number" || bytes <= limit) return;
   const fix =
     bytes > valueBytesMax

@@ -2,7 +2,7 @@ import { floorLeadMsMax } from "#proto";
 import { formatTime } from "#proto/times";
 import { fetchOne, longRequestMsMax } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
-import { BackupError } from "../base/errors.ts";
+import { asUndefined, BackupError } from "../base/errors.ts";
 
 /**
  * If the source is at most this far ahead, the restore waits for the cluster's clock, which needs no admin
@@ -114,10 +114,7 @@ export class RevisionFloor {
    */
   async #clusterMicros(): Promise<number> {
     const { cluster } = this.#context;
-    const status = await fetchOne<"Standby">(cluster, "/v1/admin/standby").catch((error: unknown) => {
-      if (error instanceof BackupError) return undefined;
-      throw error;
-    });
+    const status = await fetchOne<"Standby">(cluster, "/v1/admin/standby").catch(asUndefined);
     return status?.time ?? (await cluster.nowMicros());
   }
 

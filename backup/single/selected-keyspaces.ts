@@ -1,7 +1,7 @@
 import type { ApiType } from "#proto";
 import { getCluster, keyspaceNamesOf, listKeyspaces } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
-import { BackupError } from "../base/errors.ts";
+import { asUndefined, BackupError } from "../base/errors.ts";
 import { omissionText } from "../format/parts.ts";
 
 /** The keyspaces that a backup saves. One that is deleted meanwhile is omitted (R81). */
@@ -86,9 +86,4 @@ export class SelectedKeyspaces {
 /** The serial distinguishes a re-created keyspace from its predecessor. */
 function serialsOf(all: readonly ApiType<"Keyspace">[]): ReadonlyMap<string, number | undefined> {
   return new Map(all.map(({ name, serial }) => [name, serial]));
-}
-
-function asUndefined(error: unknown): undefined {
-  if (error instanceof BackupError) return undefined;
-  throw error;
 }

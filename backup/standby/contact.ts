@@ -2,7 +2,7 @@ import { type ApiType, reportText, standbyContactEveryMs, standbySilentMs } from
 import type { Archive } from "../archive/reader.ts";
 import { sendJson } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
-import { BackupError } from "../base/errors.ts";
+import { asUndefined } from "../base/errors.ts";
 import { standbyPath } from "./state.ts";
 
 /** A poll that reached the end of the archive, with the time at which it began. */
@@ -61,15 +61,9 @@ export class Contact {
   }
 
   async #send(poll: Poll): Promise<void> {
-    try {
-      await sendJson(this.#context.cluster, "PUT", `${standbyPath}/contact`, {
-        follower: this.#replayerId,
-        archive: this.#report(poll),
-      });
-    } catch (error) {
-      // The replay meets a failure of the cluster too, and reports it.
-      if (!(error instanceof BackupError)) throw error;
-    }
+    const contact = { follower: this.#replayerId, archive: this.#report(poll) };
+    // The replay meets a failure of the cluster too, and reports it.
+    await sendJson(this.#context.cluster, "PUT", `${standbyPath}/contact`, contact).catch(asUndefined);
   }
 
   #report({ archive, atMs }: Poll): ApiType<"FollowedArchive"> {

@@ -1,9 +1,10 @@
 import { randomUUID } from "node:crypto";
 import { existsSync, readdirSync } from "node:fs";
-import { link, mkdir, open, readdir, readFile, rm, rmdir, stat } from "node:fs/promises";
+import { link, mkdir, readdir, readFile, rm, rmdir, stat, writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { errorCode } from "#proto/responses";
 import { markerName } from "../archive/objects.ts";
+import { unless } from "../base/errors.ts";
 import { type Store, StoreError } from "../base/store.ts";
 import { syncFolder, syncParent } from "./real-files.ts";
 
@@ -44,13 +45,7 @@ export class DirectoryStore implements Store {
       await this.#prepared;
       const unfinished = join(this.#root, unfinishedFolder, randomUUID());
       try {
-        const file = await open(unfinished, "wx", 0o600);
-        try {
-          await file.writeFile(bytes);
-          await file.sync();
-        } finally {
-          await file.close();
-        }
+        await writeFile(unfinished, bytes, { flag: "wx", mode: 0o600, flush: true });
         return await this.#link(unfinished, name);
       } catch (error) {
         this.#synced.clear();
@@ -149,12 +144,4 @@ function hasSegments(folder: string): boolean {
   } catch {
     return false;
   }
-}
-
-/** @returns undefined if the operation fails with one of `codes` */
-function unless<T>(codes: readonly string[], operation: Promise<T>): Promise<T | undefined> {
-  return operation.catch((error: unknown) => {
-    if (codes.includes(errorCode(error))) return undefined;
-    throw error;
-  });
 }

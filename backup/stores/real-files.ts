@@ -1,9 +1,19 @@
 import { createCipheriv, createDecipheriv, type Decipher, randomBytes } from "node:crypto";
 import { createReadStream } from "node:fs";
-import { type FileHandle, mkdir, mkdtemp, open, readdir, rename, rm, stat } from "node:fs/promises";
+import {
+  type FileHandle,
+  mkdir,
+  mkdtemp,
+  open,
+  readdir,
+  rename,
+  rm,
+  stat,
+  writeFile,
+} from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
-import { errorCode } from "#proto/responses";
+import { unless } from "../base/errors.ts";
 import type { Files, TemporaryFiles } from "../base/files.ts";
 
 const chunkBytes = 2 ** 15;
@@ -19,15 +29,7 @@ export const realFiles: Files = {
     return entries.map((entry) => ({ name: entry.name, isFolder: entry.isDirectory() }));
   },
   read: (path) => createReadStream(path),
-  async write(path, pieces) {
-    const file = await open(path, "w");
-    try {
-      for await (const piece of pieces) await file.writeFile(piece);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-  },
+  write: (path, pieces) => writeFile(path, pieces, { flush: true }),
   async rename(from, to) {
     await rename(from, to);
     await syncParent(to);
@@ -53,11 +55,7 @@ export async function syncFolder(path: string): Promise<void> {
 
 /** Makes the name of a file or folder survive a power loss, unless its parent may not be read. */
 export async function syncParent(path: string): Promise<void> {
-  try {
-    await syncFolder(dirname(path));
-  } catch (error) {
-    if (errorCode(error) !== "EACCES") throw error;
-  }
+  await unless(["EACCES"], syncFolder(dirname(path)));
 }
 
 /**

@@ -2,6 +2,7 @@ import http from "node:http";
 import https from "node:https";
 import { type BucketItem, Client, type ClientOptions, S3Error } from "minio";
 import { errorCode } from "#proto/responses";
+import { unless } from "../base/errors.ts";
 import { type Store, StoreError } from "../base/store.ts";
 import { CredentialChain } from "./credential-chain.ts";
 import { BusyError } from "./retrying-store.ts";
@@ -75,7 +76,7 @@ export class S3Store implements Store {
 
   read(name: string): Promise<Uint8Array | undefined> {
     return this.#attempt("read", name, async (client) => {
-      const response = await unless("NoSuchKey", client.getObject(this.#bucket, this.#prefix + name));
+      const response = await unless(["NoSuchKey"], client.getObject(this.#bucket, this.#prefix + name));
       return response && Buffer.concat(await response.toArray());
     });
   }
@@ -84,7 +85,7 @@ export class S3Store implements Store {
     const body = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     return this.#attempt("write", name, async (client) => {
       const put = client.putObject(this.#bucket, this.#prefix + name, body, body.length, this.#writeHeaders);
-      return (await unless("PreconditionFailed", put)) !== undefined;
+      return (await unless(["PreconditionFailed"], put)) !== undefined;
     });
   }
 
@@ -175,12 +176,4 @@ function requestError(what: string, error: unknown): StoreError {
   const isUntrusted = /SELF_SIGNED|UNABLE_TO_(?:GET_ISSUER|VERIFY)/.test(code);
   const hint = isUntrusted ? ": set AWS_CA_BUNDLE to the certificate of the store's authority" : "";
   return new StoreError(`${what}: ${code}${hint}`, true);
-}
-
-/** @returns undefined if the request fails with `code` */
-function unless<T>(code: string, request: Promise<T>): Promise<T | undefined> {
-  return request.catch((error: unknown) => {
-    if (error instanceof S3Error && error.code === code) return undefined;
-    throw error;
-  });
 }
