@@ -25,11 +25,7 @@ export function App() {
   const [token, setToken] = useStored("sessionStorage", "kvorum.token");
   const [attempt, setAttempt] = useState(0);
   const api = useMemo(() => new Api(token), [token]);
-  const access = usePoll<Access>(
-    `${attempt} ${token}`,
-    () => api.access(),
-    () => accessPauseMs,
-  );
+  const access = usePoll<Access>(`${attempt} ${token}`, () => api.access(), accessPauseMs);
   const signIn = (next: string | undefined): void => {
     setToken(next);
     setAttempt(attempt + 1);

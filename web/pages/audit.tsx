@@ -6,8 +6,8 @@ import { filtersIn, resolveFilters } from "../logic/selection.ts";
 import { navigate } from "../state/browser.ts";
 import { useDashboard } from "../state/dashboard.ts";
 import { usePoll } from "../state/use-poll.ts";
-import { Badge, Card, Loaded, PageHead, Select, submitting } from "../ui/basics.tsx";
-import { type Column, Table, useCursors } from "../ui/table.tsx";
+import { Badge, Card, PageHead, Select, submitting } from "../ui/basics.tsx";
+import { type Column, PagedTable, useCursors } from "../ui/table.tsx";
 import { TextField } from "../ui/text-field.tsx";
 
 const pauseMs = 5_000;
@@ -75,7 +75,7 @@ function Records({ filters }: { readonly filters: Readonly<Record<keyof AuditFil
   const page = usePoll(
     `page ${cursor}`,
     () => api.audit(resolved, cursor, pageRecords),
-    () => (cursor === undefined ? pauseMs : undefined),
+    cursor === undefined ? pauseMs : undefined,
   );
   const field = (name: "since" | "until" | "by", label: string, placeholder: string) => (
     <TextField
@@ -109,21 +109,14 @@ function Records({ filters }: { readonly filters: Readonly<Record<keyof AuditFil
           )}
         </div>
       </form>
-      <Loaded from={page}>
-        {({ items, cursor: next }) => (
-          <>
-            <Table
-              stacks
-              columns={columns}
-              rows={items}
-              keyOf={({ id }) => id}
-              pageRows={pageRecords}
-              empty={isFiltered ? "No record matches." : "The audit log is empty."}
-            />
-            {!isEdited && pager(next)}
-          </>
-        )}
-      </Loaded>
+      <PagedTable
+        from={page}
+        pager={isEdited ? undefined : pager}
+        stacks
+        columns={columns}
+        keyOf={({ id }) => id}
+        empty={isFiltered ? "No record matches." : "The audit log is empty."}
+      />
     </Card>
   );
 }

@@ -10,7 +10,7 @@ import { pauseMsFor } from "../state/use-cluster.ts";
 import { usePoll } from "../state/use-poll.ts";
 import { Badge, Card, Empty, Loaded, Notice, PageHead, Select, ShardLink, Stats } from "../ui/basics.tsx";
 import { EmptyNodes } from "../ui/empty-nodes.tsx";
-import { type Column, Table } from "../ui/table.tsx";
+import { type Column, LoadedTable } from "../ui/table.tsx";
 import { Charts, requestSpecs, type Spec } from "./overview/charts.tsx";
 import { NodeState, uptimeMs } from "./overview/nodes.tsx";
 import { HealthBadge, toneOfReplica } from "./shards/shard-table.tsx";
@@ -137,7 +137,7 @@ function Replicas({ name }: { readonly name: string }) {
   const shards = usePoll(
     name,
     () => api.poll.listShards({ node: name }),
-    () => pauseMsFor(cluster.data?.status, 4),
+    pauseMsFor(cluster.data?.status, 4),
   );
   const own = ({ replicas }: Shard) => replicas.find(({ node }) => node === name);
   const columns: Column<Shard>[] = [
@@ -160,9 +160,7 @@ function Replicas({ name }: { readonly name: string }) {
   ];
   return (
     <Card title="Replicas" controls={<a href={hrefOf("shards", { node: name })}>Shard map</a>}>
-      <Loaded from={shards}>
-        {(rows) => <Table columns={columns} rows={rows} keyOf={({ id }) => id} empty="It has no replica." />}
-      </Loaded>
+      <LoadedTable from={shards} columns={columns} keyOf={({ id }) => id} empty="It has no replica." />
     </Card>
   );
 }

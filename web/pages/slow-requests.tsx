@@ -43,11 +43,7 @@ const columns: readonly Column<SlowRequest>[] = [
 
 export function SlowRequestsPage({ parameters: { server = "", by = "" } }: Route) {
   const { api } = useDashboard();
-  const slow = usePoll(
-    "slow",
-    () => api.slowRequests(),
-    () => pauseMs,
-  );
+  const slow = usePoll("slow", () => api.slowRequests(), pauseMs);
   const filter = (label: string, field: "server" | "by", value: string) => {
     const seen = new Set([value, ...(slow.data?.items ?? []).map((request) => request[field] ?? "")]);
     const options = [...new Set(["", ...seen])].sort().map((one) => [one, visible(one) || "any"] as const);

@@ -47,11 +47,7 @@ const valueColumns: readonly Column<Top["values"][number]>[] = [
 
 export function TopPage() {
   const { api } = useDashboard();
-  const top = usePoll(
-    "top",
-    () => api.top(rows),
-    () => pauseMs,
-  );
+  const top = usePoll("top", () => api.top(rows), pauseMs);
   return (
     <>
       <PageHead title="Top">

@@ -11,17 +11,13 @@ export function useActivity(node?: string): Polled<Activity> {
   return usePoll<Activity>(
     `activity ${node}`,
     async (old) => mergeActivity(old, await api.activity(refetchAfterMs(old), node)),
-    () => pauseMs,
+    pauseMs,
   );
 }
 
 /** The nodes that run without NATS. It asks only while a node is lost. */
 export function useWithoutNats(lost: readonly string[]): readonly string[] {
   const { api } = useDashboard();
-  const views = usePoll(
-    lost.length === 0 ? undefined : `lost ${lost}`,
-    () => api.views(),
-    () => pauseMs,
-  );
+  const views = usePoll(lost.length === 0 ? undefined : `lost ${lost}`, () => api.views(), pauseMs);
   return views.data?.without_nats ?? [];
 }

@@ -18,12 +18,12 @@ interface State<T> {
 /**
  * Loads a value, and again after each pause. Loads never overlap, and a hidden tab loads nothing.
  * @param key - identifies what is loaded: a change discards the value, and undefined loads nothing
- * @param pauseMs - the default is to load only once
+ * @param pauseMs - may depend on the last value. Without a pause, the value is loaded only once.
  */
 export function usePoll<T>(
   key: string | undefined,
   load: (previous: T | undefined) => Promise<T>,
-  pauseMs: (data: T | undefined) => number | undefined = () => undefined,
+  pauseMs?: number | ((data: T | undefined) => number | undefined),
 ): Polled<T> {
   const [state, setState] = useState<State<T>>({ key });
   const latest = useRef({ load, pauseMs, refresh: () => {} });
@@ -50,7 +50,8 @@ export function usePoll<T>(
       isLoading = false;
       if (isStopped) return;
       setState({ key, data, error });
-      const ms = isDue ? 0 : latest.current.pauseMs(data);
+      const pause = isDue ? 0 : latest.current.pauseMs;
+      const ms = typeof pause === "function" ? pause(data) : pause;
       if (ms !== undefined) timer = window.setTimeout(refresh, ms);
     };
     const wake = (): void => void run();

@@ -173,6 +173,10 @@ export function ShardLink({ id }: { readonly id: number }) {
   return <a href={hrefOf("shards", { id })}>{id}</a>;
 }
 
+export function NodeLink({ name }: { readonly name: string }) {
+  return <a href={hrefOf("nodes", { name })}>{name}</a>;
+}
+
 /** Runs `run` in place of the browser's submission. */
 export function submitting(run: () => void): (event: Event) => void {
   return (event) => {

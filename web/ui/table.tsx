@@ -1,7 +1,8 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { count } from "../logic/format.ts";
-import { Empty } from "./basics.tsx";
+import type { Polled } from "../state/use-poll.ts";
+import { Empty, Loaded } from "./basics.tsx";
 
 export interface Column<Row> {
   readonly title: string;
@@ -62,6 +63,34 @@ export function Table<Row>({ columns, rows, keyOf, empty, pageRows = 16, stacks 
         </Pager>
       )}
     </>
+  );
+}
+
+interface LoadedTableProps<Row, Data> extends Omit<TableProps<Row>, "rows"> {
+  readonly from: Polled<Data>;
+}
+
+/** The table of a polled list. */
+export function LoadedTable<Row>({ from, ...table }: LoadedTableProps<Row, readonly Row[]>) {
+  return <Loaded from={from}>{(rows) => <Table {...table} rows={rows} />}</Loaded>;
+}
+
+interface PagedTableProps<Row>
+  extends LoadedTableProps<Row, { readonly items: readonly Row[]; readonly cursor: string | null }> {
+  readonly pager: Cursors["pager"] | undefined;
+}
+
+/** The table of one page of a server's listing. */
+export function PagedTable<Row>({ from, pager, ...table }: PagedTableProps<Row>) {
+  return (
+    <Loaded from={from}>
+      {({ items, cursor }) => (
+        <>
+          <Table {...table} rows={items} pageRows={items.length} />
+          {pager?.(cursor)}
+        </>
+      )}
+    </Loaded>
   );
 }
 

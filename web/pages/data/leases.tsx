@@ -9,7 +9,7 @@ import { useAction } from "../../state/use-action.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Card, Empty, Failure, Loaded, PageHead } from "../../ui/basics.tsx";
 import { ConfirmButton } from "../../ui/confirm.tsx";
-import { type Column, Table, useCursors } from "../../ui/table.tsx";
+import { type Column, PagedTable, Table, useCursors } from "../../ui/table.tsx";
 
 const pauseMs = 5_000;
 
@@ -34,11 +34,7 @@ const keyColumns: readonly Column<Lease["keys"][number]>[] = [
 export function LeasesPage({ parameters: { id } }: Route) {
   const { api } = useDashboard();
   const { cursor, pager } = useCursors();
-  const page = usePoll(
-    `page ${cursor}`,
-    () => api.leases(cursor),
-    () => pauseMs,
-  );
+  const page = usePoll(`page ${cursor}`, () => api.leases(cursor), pauseMs);
   const onRevoked = (): void => {
     page.refresh();
     navigate(hrefOf("leases"));
@@ -48,20 +44,13 @@ export function LeasesPage({ parameters: { id } }: Route) {
       <PageHead title="Leases" />
       <div class="browser">
         <Card title="Live leases">
-          <Loaded from={page}>
-            {({ items, cursor: next }) => (
-              <>
-                <Table
-                  columns={columns}
-                  rows={items}
-                  keyOf={(lease) => lease.id}
-                  pageRows={items.length}
-                  empty="No client holds a lease."
-                />
-                {pager(next)}
-              </>
-            )}
-          </Loaded>
+          <PagedTable
+            from={page}
+            pager={pager}
+            columns={columns}
+            keyOf={(lease) => lease.id}
+            empty="No client holds a lease."
+          />
         </Card>
         <div class="stack">
           {id === undefined ? (
@@ -79,11 +68,7 @@ export function LeasesPage({ parameters: { id } }: Route) {
 
 function LeaseKeys({ id, onRevoked }: { readonly id: string; readonly onRevoked: () => void }) {
   const { api, may } = useDashboard();
-  const lease = usePoll(
-    id,
-    () => api.lease(id),
-    () => pauseMs,
-  );
+  const lease = usePoll(id, () => api.lease(id), pauseMs);
   const revocation = useAction();
   const controls = may.revokesLeases && lease.data !== undefined && (
     <ConfirmButton

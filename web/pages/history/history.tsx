@@ -9,7 +9,7 @@ import { useFocus } from "../../state/focus.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { useUndo } from "../../state/use-undo.ts";
 import { Badge, Card, Select, submitting } from "../../ui/basics.tsx";
-import { type Column, Table, useCursors } from "../../ui/table.tsx";
+import { type Column, PagedTable, useCursors } from "../../ui/table.tsx";
 import { TextField } from "../../ui/text-field.tsx";
 import { CommitTime, Listing, originColumns, ScopeText, typeColumn, windowNote } from "./parts.tsx";
 import { Preview, Run } from "./undo.tsx";
@@ -154,18 +154,13 @@ function Changes({ scope, filters, isEdited }: HistoryProps & { readonly isEdite
   return (
     <Card title="Recent changes" note={note} controls={controls}>
       <Listing from={page} keyspace={keyspace}>
-        {({ items, cursor: next }) => (
-          <>
-            <Table
-              columns={columns}
-              rows={items}
-              keyOf={({ time, key }) => `${time} ${key}`}
-              pageRows={pageChanges}
-              empty="No change within the window matches."
-            />
-            {!isEdited && pager(next)}
-          </>
-        )}
+        <PagedTable
+          from={page}
+          pager={isEdited ? undefined : pager}
+          columns={columns}
+          keyOf={({ time, key }) => `${time} ${key}`}
+          empty="No change within the window matches."
+        />
       </Listing>
     </Card>
   );

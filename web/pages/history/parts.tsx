@@ -8,7 +8,7 @@ import { exactTime, preciseTime, time } from "../../logic/format.ts";
 import { explain } from "../../logic/history-errors.ts";
 import { visible } from "../../logic/keys.ts";
 import type { Polled } from "../../state/use-poll.ts";
-import { Badge, Loaded, Notice } from "../../ui/basics.tsx";
+import { Badge, Notice } from "../../ui/basics.tsx";
 import type { Column } from "../../ui/table.tsx";
 
 const typeTones: Readonly<Record<Version["type"], Tone>> = {
@@ -68,15 +68,15 @@ export function Explained({ error, keyspace, retry }: ExplainedProps) {
   );
 }
 
-interface ListingProps<T> {
-  readonly from: Polled<T>;
+interface ListingProps {
+  readonly from: Polled<unknown>;
   readonly keyspace: string;
-  readonly children: (page: T) => ComponentChildren;
+  readonly children: ComponentChildren;
 }
 
-/** Like `Loaded`, with the explanations of key history. */
-export function Listing<T>({ from, keyspace, children }: ListingProps<T>) {
-  if (from.error === undefined) return <Loaded from={from}>{children}</Loaded>;
+/** Replaces a listing of key history that has failed by the explanation. */
+export function Listing({ from, keyspace, children }: ListingProps) {
+  if (from.error === undefined) return children;
   return <Explained error={from.error} keyspace={keyspace} retry={from.refresh} />;
 }
 

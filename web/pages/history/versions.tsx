@@ -5,7 +5,7 @@ import { historyHref } from "../../logic/selection.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { usePoll, useRefresh } from "../../state/use-poll.ts";
 import { Card } from "../../ui/basics.tsx";
-import { type Column, Table, useCursors } from "../../ui/table.tsx";
+import { type Column, PagedTable, useCursors } from "../../ui/table.tsx";
 import { Comparison } from "./comparison.tsx";
 import { CommitTime, Listing, originColumns, typeColumn, windowNote } from "./parts.tsx";
 
@@ -50,17 +50,13 @@ export function Versions({ scope, version }: VersionsProps) {
     <>
       <Card title="Versions" note={windowNote(page.data?.earliest)}>
         <Listing from={page} keyspace={scope.keyspace}>
-          {({ items, cursor: next }) => (
-            <>
-              <Table
-                columns={columns}
-                rows={items}
-                keyOf={({ time }) => time}
-                empty="This key has no change within the window."
-              />
-              {pager(next)}
-            </>
-          )}
+          <PagedTable
+            from={page}
+            pager={pager}
+            columns={columns}
+            keyOf={({ time }) => time}
+            empty="This key has no change within the window."
+          />
         </Listing>
       </Card>
       {shown !== undefined && page.error === undefined && (

@@ -5,8 +5,8 @@ import { hrefOf } from "../../logic/route.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { pauseMsFor } from "../../state/use-cluster.ts";
 import { usePoll } from "../../state/use-poll.ts";
-import { Card, Loaded, Notice } from "../../ui/basics.tsx";
-import { type Column, Table } from "../../ui/table.tsx";
+import { Card, Notice } from "../../ui/basics.tsx";
+import { type Column, LoadedTable } from "../../ui/table.tsx";
 
 const columns: readonly Column<Keyspace>[] = [
   {
@@ -33,11 +33,7 @@ function windowText(keyspace: Keyspace): string {
 
 export function Keyspaces({ status }: { readonly status: Status }) {
   const { api } = useDashboard();
-  const keyspaces = usePoll(
-    "keyspaces",
-    () => api.poll.listKeyspaces(),
-    () => pauseMsFor(status, 4),
-  );
+  const keyspaces = usePoll("keyspaces", () => api.poll.listKeyspaces(), pauseMsFor(status, 4));
   return (
     <>
       {keyspaces.data?.map(
@@ -49,11 +45,12 @@ export function Keyspaces({ status }: { readonly status: Status }) {
           ),
       )}
       <Card title="Keyspaces">
-        <Loaded from={keyspaces}>
-          {(rows) => (
-            <Table columns={columns} rows={rows} keyOf={({ name }) => name} empty="There is no keyspace." />
-          )}
-        </Loaded>
+        <LoadedTable
+          from={keyspaces}
+          columns={columns}
+          keyOf={({ name }) => name}
+          empty="There is no keyspace."
+        />
       </Card>
     </>
   );

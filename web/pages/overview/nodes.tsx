@@ -1,10 +1,9 @@
 import type { Activity, Cluster, ClusterNode, Status, Tone, Views } from "../../api/types.ts";
 import { bytes, count, duration, percent, plural, rate, time, words } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
-import { hrefOf } from "../../logic/route.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { usePoll } from "../../state/use-poll.ts";
-import { Badge, Card, Meter, Stats } from "../../ui/basics.tsx";
+import { Badge, Card, Meter, NodeLink, Stats } from "../../ui/basics.tsx";
 import { type Column, Table } from "../../ui/table.tsx";
 
 const livenessTones: Readonly<Record<ClusterNode["liveness"], Tone>> = {
@@ -44,7 +43,7 @@ function useDisks({ nodes }: Status): ReadonlyMap<string, ClusterNode["disk"]> {
     for (const name of up) disks.set(name, (await api.poll.getNode(name)).disk);
     return disks;
   };
-  return usePoll(`up ${up}`, load, () => 30_000 + 5_000 * up.length).data ?? new Map();
+  return usePoll(`up ${up}`, load, 30_000 + 5_000 * up.length).data ?? new Map();
 }
 
 function DiskUsage({ disk }: { readonly disk: ClusterNode["disk"] }) {
@@ -84,11 +83,7 @@ export function NodeTable({
     return { title, class: "number", cell };
   };
   const columns: Column<ClusterNode>[] = [
-    {
-      title: "Node",
-      class: "strong",
-      cell: ({ name }) => <a href={hrefOf("nodes", { name })}>{name}</a>,
-    },
+    { title: "Node", class: "strong", cell: ({ name }) => <NodeLink name={name} /> },
     { title: "State", cell: (node) => <NodeState node={node} /> },
     counted("Leaders", ({ leaders }) => leaders),
     counted("Replicas", ({ replicas }) => replicas),
@@ -141,11 +136,7 @@ export function Tiers({ cluster: { tiers } }: { readonly cluster: Cluster }) {
 type View = Views["views"][number];
 
 const viewColumns: readonly Column<View>[] = [
-  {
-    title: "Node",
-    class: "strong",
-    cell: ({ node }) => <a href={hrefOf("nodes", { name: node })}>{node}</a>,
-  },
+  { title: "Node", class: "strong", cell: ({ node }) => <NodeLink name={node} /> },
   {
     title: "Placement",
     cell: ({ placement_has_quorum: has }) =>

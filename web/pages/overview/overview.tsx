@@ -89,7 +89,7 @@ function useEvents(status: Status | undefined, routine: boolean): Polled<readonl
       const query = { since: old.at(-1)?.id ?? 0, last: eventsKept, routine };
       return [...old, ...(await api.events(query))].slice(-eventsKept);
     },
-    () => pauseMsFor(status, 2),
+    pauseMsFor(status, 2),
   );
 }
 

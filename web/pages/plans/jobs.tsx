@@ -41,7 +41,7 @@ export function History({
   const jobs = usePoll(
     `${ids} ${selected}`,
     async () => recentOperations(await api.poll.listOperations()).slice(0, historyMax),
-    () => historyPauseMs,
+    historyPauseMs,
   );
   return (
     <Card title="Recent operations">

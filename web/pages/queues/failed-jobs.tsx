@@ -8,8 +8,8 @@ import { hrefOf } from "../../logic/route.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { usePoll, useRefresh } from "../../state/use-poll.ts";
-import { Card, Failure, Loaded, Notice } from "../../ui/basics.tsx";
-import { type Column, Table, useCursors } from "../../ui/table.tsx";
+import { Card, Failure, Notice } from "../../ui/basics.tsx";
+import { type Column, PagedTable, useCursors } from "../../ui/table.tsx";
 import { JobError } from "./job-error.tsx";
 
 const pageJobs = 20;
@@ -84,21 +84,14 @@ export function FailedJobs({ directory, keyspace, prefix, name, version, onRetri
     <Card title="Failed jobs" note={<span class="mono">{visible(name)}</span>} controls={controls}>
       <Failure error={action.error} />
       {result !== undefined && <Notice tone="info">{result}</Notice>}
-      <Loaded from={page}>
-        {({ items, cursor: next }) => (
-          <>
-            <Table
-              stacks
-              columns={columns}
-              rows={items}
-              keyOf={({ key }) => key}
-              pageRows={pageJobs}
-              empty={cursor === undefined ? "This queue has no failed job." : "No more failed jobs."}
-            />
-            {pager(next)}
-          </>
-        )}
-      </Loaded>
+      <PagedTable
+        from={page}
+        pager={pager}
+        stacks
+        columns={columns}
+        keyOf={({ key }) => key}
+        empty={cursor === undefined ? "This queue has no failed job." : "No more failed jobs."}
+      />
     </Card>
   );
 }

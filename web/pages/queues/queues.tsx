@@ -9,9 +9,9 @@ import { hrefOf, type Route } from "../../logic/route.ts";
 import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { usePoll } from "../../state/use-poll.ts";
-import { Badge, Card, Loaded, Notice, PageHead } from "../../ui/basics.tsx";
+import { Badge, Card, Notice, PageHead } from "../../ui/basics.tsx";
 import { KeyspaceSelect, PrefixForm, Scoped, usePrefixField } from "../../ui/scope.tsx";
-import { type Column, Table, useCursors } from "../../ui/table.tsx";
+import { type Column, PagedTable, useCursors } from "../../ui/table.tsx";
 import { FailedJobs } from "./failed-jobs.tsx";
 import { FindJob } from "./find-job.tsx";
 import { Schedules } from "./schedules.tsx";
@@ -110,32 +110,24 @@ function Queues({ place, selected }: { readonly place: Place; readonly selected:
         ...queue,
         ...(await directory.status(queue.name)),
       });
-      return { queues: await Promise.all(counted.map(withStatus)), next };
+      return { items: await Promise.all(counted.map(withStatus)), cursor: next };
     },
-    () => pauseMs,
+    pauseMs,
   );
   return (
     <>
       <Card title="Jobs by queue" note="A large queue is counted less often.">
-        <Loaded from={page}>
-          {({ queues, next }) => (
-            <>
-              <Table
-                stacks
-                columns={columnsOf(place)}
-                rows={queues}
-                keyOf={({ name }) => name}
-                empty={`No queue is in this keyspace ${place.prefix === "" ? "without a" : "with this"} prefix.`}
-              />
-              {pager(next)}
-            </>
-          )}
-        </Loaded>
+        <PagedTable
+          from={page}
+          pager={pager}
+          stacks
+          columns={columnsOf(place)}
+          keyOf={({ name }) => name}
+          empty={`No queue is in this keyspace ${place.prefix === "" ? "without a" : "with this"} prefix.`}
+        />
       </Card>
       {selected === undefined ? (
-        page.data?.queues[0] !== undefined && (
-          <p class="note">Select a queue to see its jobs and schedules.</p>
-        )
+        page.data?.items[0] !== undefined && <p class="note">Select a queue to see its jobs and schedules.</p>
       ) : (
         <Fragment key={selected}>
           <FindJob directory={directory} name={selected} />
@@ -143,7 +135,7 @@ function Queues({ place, selected }: { readonly place: Place; readonly selected:
             {...place}
             directory={directory}
             name={selected}
-            version={page.data?.queues.find(({ name }) => name === selected)?.failed ?? 0}
+            version={page.data?.items.find(({ name }) => name === selected)?.failed ?? 0}
             onRetried={page.refresh}
           />
           <Schedules directory={directory} name={selected} />

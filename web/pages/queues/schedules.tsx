@@ -4,8 +4,8 @@ import { count, duration, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
 import { payloadText } from "../../logic/queues.ts";
 import { usePoll } from "../../state/use-poll.ts";
-import { Card, Loaded } from "../../ui/basics.tsx";
-import { type Column, Table } from "../../ui/table.tsx";
+import { Card } from "../../ui/basics.tsx";
+import { type Column, LoadedTable } from "../../ui/table.tsx";
 
 /** A schedule with only the start of its payload. */
 type Row = Omit<Schedule<Uint8Array>, "value"> & { readonly payload: string };
@@ -50,17 +50,13 @@ export function Schedules({
   );
   return (
     <Card title="Schedules" note={<span class="mono">{visible(name)}</span>} controls={reload}>
-      <Loaded from={list}>
-        {(rows) => (
-          <Table
-            stacks
-            columns={columns}
-            rows={rows}
-            keyOf={(row) => row.name}
-            empty="This queue has no schedule."
-          />
-        )}
-      </Loaded>
+      <LoadedTable
+        from={list}
+        stacks
+        columns={columns}
+        keyOf={(row) => row.name}
+        empty="This queue has no schedule."
+      />
     </Card>
   );
 }

@@ -6,17 +6,13 @@ import { shardScrubText } from "../../logic/scrub.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { pauseMsFor } from "../../state/use-cluster.ts";
 import { usePoll } from "../../state/use-poll.ts";
-import { Badge, Card, Loaded, Notice, PageHead, Stats } from "../../ui/basics.tsx";
+import { Badge, Card, Loaded, NodeLink, Notice, PageHead, Stats } from "../../ui/basics.tsx";
 import { EventList } from "../../ui/event-list.tsx";
 import { type Column, Table } from "../../ui/table.tsx";
 import { HealthBadge, toneOfReplica } from "./shard-table.tsx";
 
 const replicaColumns: readonly Column<Shard["replicas"][number]>[] = [
-  {
-    title: "Node",
-    class: "strong",
-    cell: ({ node }) => <a href={hrefOf("nodes", { name: node })}>{node}</a>,
-  },
+  { title: "Node", class: "strong", cell: ({ node }) => <NodeLink name={node} /> },
   { title: "State", cell: ({ state }) => <Badge tone={toneOfReplica(state)}>{words(state)}</Badge> },
   { title: "Role", class: "wide", cell: ({ role }) => role },
   { title: "Lag in entries", class: "number", cell: (replica) => count(replica.match_lag) },
@@ -31,17 +27,13 @@ export function ShardPage({
 }) {
   const { api, cluster } = useDashboard();
   const status = cluster.data?.status;
-  const seldom = (): number => pauseMsFor(status, 4);
-  const shard = usePoll(
-    "shard",
-    () => api.poll.getShard(id),
-    () => pauseMsFor(status),
-  );
+  const seldomMs = pauseMsFor(status, 4);
+  const shard = usePoll("shard", () => api.poll.getShard(id), pauseMsFor(status));
   // A change of membership or leader is what adds decisions and events.
   const state =
     shard.data && `${shard.data.epoch.version} ${shard.data.epoch.conf_version} ${shard.data.term}`;
-  const why = usePoll(state, () => api.poll.explainShard(id), seldom);
-  const events = usePoll(`events ${state}`, () => api.poll.listShardEvents(id), seldom);
+  const why = usePoll(state, () => api.poll.explainShard(id), seldomMs);
+  const events = usePoll(`events ${state}`, () => api.poll.listShardEvents(id), seldomMs);
   const operation = status?.running.find((one) => one.id === shard.data?.operation);
   const title = (
     <>

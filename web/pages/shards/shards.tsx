@@ -21,11 +21,7 @@ export function ShardsPage({ parameters }: Route) {
   const { api, cluster } = useDashboard();
   const { id, keyspace: name, node } = parameters;
   const status = cluster.data?.status;
-  const keyspaces = usePoll(
-    "keyspaces",
-    () => api.poll.listKeyspaces(),
-    () => pauseMsFor(status, 5),
-  );
+  const keyspaces = usePoll("keyspaces", () => api.poll.listKeyspaces(), pauseMsFor(status, 5));
   return (
     <Loaded from={keyspaces}>
       {(all) => {
@@ -62,7 +58,7 @@ function KeyspaceShards({ keyspace, all, status, node }: KeyspaceShardsProps) {
       ]);
       return { shards: fromShardMap(listed), moves: movesOf(running) };
     },
-    () => pauseMsFor(status),
+    pauseMsFor(status),
   );
   // The verdict at the top and the map are separate polls, so a change in one updates the other at once.
   const { user, internal } = status.cluster.shard_conditions;
@@ -73,7 +69,7 @@ function KeyspaceShards({ keyspace, all, status, node }: KeyspaceShardsProps) {
     name,
     async (rows = []) =>
       appendHistory(rows, await api.poll.getLoadHistory({ keyspace: name, after: rows.at(-1)?.atMs ?? 0 })),
-    () => historyPauseMs,
+    historyPauseMs,
   );
   const [key, setKey] = useState("");
   const search = useAction();

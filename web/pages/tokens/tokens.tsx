@@ -6,9 +6,9 @@ import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { useUnsaved } from "../../state/unsaved.ts";
 import { usePoll } from "../../state/use-poll.ts";
-import { Badge, Card, Loaded, Notice, PageHead } from "../../ui/basics.tsx";
+import { Badge, Card, Notice, PageHead } from "../../ui/basics.tsx";
 import { Grants } from "../../ui/grants.tsx";
-import { type Column, Table } from "../../ui/table.tsx";
+import { type Column, LoadedTable } from "../../ui/table.tsx";
 import { type Change, ChangeNotice } from "./change-notice.tsx";
 import { NewToken } from "./new-token.tsx";
 import { TokenPanel } from "./token-panel.tsx";
@@ -39,11 +39,7 @@ function moment(at: string | null) {
 /** A new secret is only in this component's state, so it is gone when the user leaves the page. */
 export function TokensPage({ parameters }: Route) {
   const { api } = useDashboard();
-  const tokens = usePoll(
-    "tokens",
-    () => api.poll.listTokens(),
-    () => pauseMs,
-  );
+  const tokens = usePoll("tokens", () => api.poll.listTokens(), pauseMs);
   const [changes, setChanges] = useState<readonly Change[]>([]);
   const hasSecret = changes.some(({ secret }) => secret !== undefined);
   useUnsaved(hasSecret ? "The new secret cannot be shown again. Have you copied it?" : undefined, []);
@@ -75,17 +71,13 @@ export function TokensPage({ parameters }: Route) {
         <Notice tone="warning">No stored token has that name.</Notice>
       )}
       <Card title="Stored tokens" note="Tokens of the token file are not listed">
-        <Loaded from={tokens}>
-          {(rows) => (
-            <Table
-              stacks
-              columns={columns}
-              rows={rows}
-              keyOf={(row) => row.name}
-              empty="No token is stored."
-            />
-          )}
-        </Loaded>
+        <LoadedTable
+          from={tokens}
+          stacks
+          columns={columns}
+          keyOf={(row) => row.name}
+          empty="No token is stored."
+        />
       </Card>
     </>
   );
