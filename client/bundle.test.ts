@@ -18,11 +18,11 @@ async function bundle(): Promise<Rollup.OutputChunk> {
   return chunk;
 }
 
-it("the client bundle has no server code and no dependency, and is under 64.9 KB gzipped", async () => {
+it("the client bundle has no server code and no dependency, and is under 64.7 KB gzipped", async () => {
   const { code, imports, moduleIds } = await bundle();
   expect([imports, moduleIds.filter((id) => !/\/client\/(\w+\/)*[\w-]+\.ts$/.test(id))]).toEqual([[], []]);
   expect(code).toContain("KvorumError");
   expect(code).not.toMatch(/getBuiltinModule|AsyncLocalStorage/);
   // This limit is not to be raised. A feature that does not fit must replace other code.
-  expect(gzipSync(code).length).toBeLessThan(64_900);
+  expect(gzipSync(code).length).toBeLessThan(64_700);
 });

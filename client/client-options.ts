@@ -86,7 +86,7 @@ const table: Table<KvorumOptions> = {
   keyspace: name,
   token: is(
     "a string or a function",
-    (value) => typeof value === "string" || typeof value === "function",
+    (value) => typeof value === "string" || isFunction(value),
     (value) => (value === null || value === false || Number.isFinite(value) ? `${value}` : undefined),
   ),
   timeout: duration,

@@ -26,7 +26,7 @@ import { type BatchResults, runBatch } from "./requests/batch.ts";
 import { type Condition, encodedNow, type Operation, unlessLossy } from "./requests/operations.ts";
 import {
   runTransaction,
-  runWithoutResults,
+  sendTransaction,
   type Transaction,
   type TransactionResult,
   type WithoutResults,
@@ -132,15 +132,16 @@ export class View<T = Value> extends TypedKeys<T> {
     transaction: Transaction<readonly Operation<unknown>[], readonly Operation<unknown>[]>,
     options: Omit<Write, "ttl"> & { readonly results?: boolean } = {},
   ): Promise<{ readonly succeeded: boolean }> {
-    const run = options.results === false ? runWithoutResults : runTransaction;
     const encoded = {
       if: this.#encoded(transaction.if),
       then: this.#encoded(transaction.then, options),
       else: this.#encoded(transaction.else, options),
     };
-    return this.#inOrder([...encoded.then, ...encoded.else], options, (call) =>
-      run(this.#space, encoded, call),
-    );
+    return this.#inOrder([...encoded.then, ...encoded.else], options, async (call) => {
+      if (options.results !== false) return runTransaction(this.#space, encoded, call);
+      const { succeeded } = await sendTransaction(this.#space, encoded, true, call, {});
+      return { succeeded };
+    });
   }
 
   /** Batches and transactions do not wait for each other, or one busy key would limit the rate of all. */

@@ -116,16 +116,17 @@ export function badAddress(message: string): KvorumError {
   });
 }
 
+/** Returns a copy of an error with another message, in which `facts` replace its own. */
+export function restated(error: KvorumError, message: string, facts: ErrorFacts): KvorumError {
+  return new KvorumError(error.code, message, { ...error, cause: error.cause, ...facts });
+}
+
 /**
  * The error of a call whose earlier requests were applied. `not_applied` must mean that the whole call has
  * changed nothing (R24).
  */
 export function afterPart(cause: KvorumError, progress: string): KvorumError {
-  return new KvorumError(cause.code, `${progress}: ${cause.message}`, {
-    ...cause,
-    cause,
-    outcome: "unknown",
-  });
+  return restated(cause, `${progress}: ${cause.message}`, { cause, outcome: "unknown" });
 }
 
 /** Like `afterPart`, for whatever was thrown. The reason of a signal reaches the caller unchanged. */

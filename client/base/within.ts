@@ -46,18 +46,20 @@ export function within<T>(
 
 /**
  * Like `within`, but a timeout is not an error.
+ * @returns the result of `work`, or `timedOut`
  * @throws what `work` throws, or the reason of `outer`
  */
-export async function atMost(
+export async function atMost<T>(
   seams: Pick<Seams, "after">,
   ms: number,
   outer: AbortSignal | undefined,
-  work: Work<unknown>,
-): Promise<void> {
+  work: Work<T>,
+): Promise<T | typeof timedOut> {
   try {
-    await within(seams, ms, outer, work);
+    return await within(seams, ms, outer, work);
   } catch (reason) {
     if (reason !== timedOut) throw reason;
+    return timedOut;
   }
 }
 
@@ -69,7 +71,7 @@ export function sleep(
   seams: Pick<Seams, "after">,
   ms: number,
   signal: AbortSignal | undefined,
-): Promise<void> {
+): Promise<unknown> {
   return atMost(seams, ms, signal, () => new Promise<never>(() => {}));
 }
 
@@ -81,6 +83,6 @@ export function pause(
   { after }: Pick<Seams, "after">,
   ms: number,
   signal: AbortSignal | undefined,
-): Promise<void> {
+): Promise<unknown> {
   return sleep({ after: (delayMs, run) => after(delayMs, run, true) }, ms, signal);
 }

@@ -10,7 +10,7 @@ import { KvorumError, timeoutError } from "../base/errors.ts";
 import { invariant } from "../base/invariant.ts";
 import { type OutageOption, onOutage } from "../base/outage.ts";
 import { sharedByCalls } from "../base/sharing.ts";
-import { timedOut, within } from "../base/within.ts";
+import { atMost, timedOut } from "../base/within.ts";
 import { enqueue } from "../keys/ordered-writes.ts";
 import { Deadline } from "../requests/deadline.ts";
 import type { Tx, TxOptions } from "../transactions/callback/types.ts";
@@ -113,13 +113,9 @@ export async function admit<R>(
   try {
     while (permit !== undefined) {
       const { decided } = own;
-      try {
-        await within(caller.seams, caller.timeoutMs(options), options.signal, () => permit);
-        break;
-      } catch (error) {
-        if (error !== timedOut) throw error;
-        if (own.decided === decided) throw timeoutError(`${name}: earlier writes are stalled`, "not_applied");
-      }
+      const waited = await atMost(caller.seams, caller.timeoutMs(options), options.signal, () => permit);
+      if (waited !== timedOut) break;
+      if (own.decided === decided) throw timeoutError(`${name}: earlier writes are stalled`, "not_applied");
     }
     const call: TxOptions & OutageOption = { ...options, [onOutage]: leaveQueue };
     const result = await run(call);

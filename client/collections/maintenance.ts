@@ -2,7 +2,7 @@
  * Builds, drops and checks the indexes of a live collection (R91).
  * @module
  */
-import { KvorumError, throwAfterPart } from "../base/errors.ts";
+import { KvorumError, restated, throwAfterPart } from "../base/errors.ts";
 import { invariant } from "../base/invariant.ts";
 import type { Call, Entry, Scan } from "../base/types.ts";
 import { tuple } from "../values/tuple.ts";
@@ -59,8 +59,7 @@ function unfinished<T>(own: Declared<T>, name: string, error: unknown): unknown 
     own.caller.seams.warn?.(consequence, true);
     return error;
   }
-  const facts = { ...error, cause: error.cause, outcome: "unknown" } as const;
-  return new KvorumError(error.code, `${error.message}. ${consequence}`, facts);
+  return restated(error, `${error.message}. ${consequence}`, { outcome: "unknown" });
 }
 
 /** Holds a key up to which a build has indexed all records. */

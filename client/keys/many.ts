@@ -1,4 +1,4 @@
-import { badParameter, KvorumError } from "../base/errors.ts";
+import { badParameter, KvorumError, restated } from "../base/errors.ts";
 import type { Call, Key } from "../base/types.ts";
 import { atMost } from "../base/within.ts";
 import { type EncodedBatch, operationsMax, sendBatch } from "../requests/batch.ts";
@@ -88,7 +88,7 @@ export async function writeMany(
     applied.size === 0 && [...errors.values()].every(({ outcome }) => outcome === "not_applied");
   const message = `${method}: ${applied.size} of ${writes.size} keys are known to be applied; "${key}" failed: ${cause.message}`;
   const outcome = isUnapplied ? "not_applied" : "unknown";
-  throw new KvorumError(cause.code, message, { ...cause, cause, outcome, applied: appliedKeys });
+  throw restated(cause, message, { cause, outcome, applied: appliedKeys });
 }
 
 /**

@@ -6,7 +6,7 @@
 import { ignore } from "../arguments/check.ts";
 import { KvorumError, timeoutError } from "../base/errors.ts";
 import type { Call } from "../base/types.ts";
-import { timedOut, within } from "../base/within.ts";
+import { atMost, timedOut } from "../base/within.ts";
 import { runBatch } from "../requests/batch.ts";
 import { Deadline } from "../requests/deadline.ts";
 import type { Operation } from "../requests/operations.ts";
@@ -92,7 +92,9 @@ export async function inOrder<R, Options extends Call>(
     // The request has the time of the last write, which also keeps the later ones waiting until it ends.
     const isOlder = deadline.leftMs < (batch.writes.at(-1)?.deadline.leftMs ?? 0) - toleranceMs;
     if (!isOlder) return await result;
-    return await within(space.caller.seams, deadline.leftMs, undefined, () => result).catch(inDoubt);
+    const settled = await atMost(space.caller.seams, deadline.leftMs, undefined, () => result);
+    if (settled === timedOut) throw timeoutError("the request timed out", "unknown");
+    return settled;
   } finally {
     entry.leave();
   }
@@ -129,8 +131,4 @@ function sendBatch(space: Space, writes: readonly Waiting[]): readonly Promise<u
 
 function isRejection(result: unknown): boolean {
   return KvorumError.is(result) && result.outcome === "not_applied" && !result.retryable;
-}
-
-function inDoubt(error: unknown): never {
-  throw error === timedOut ? timeoutError("the request timed out", "unknown") : error;
 }

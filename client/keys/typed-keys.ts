@@ -150,10 +150,9 @@ export class TypedKeys<T> implements Keys<T> {
     // Encoding starts now, so that later changes of `value` do not count. A failure is thrown by `send`.
     const encoding = encodeValue(this.#codec, value, repeatableMsOf(this.#space, options));
     encoding.catch(ignore);
-    return await inOrder<Done | Refused, typeof options>(this.#space, options, {
+    return await inOrder(this.#space, options, {
       keys: [{ key: whole }],
-      send: async (call) =>
-        this.#change({ ...request, body: await encoding }, call, ({ revision }) => ({ ok: true, revision })),
+      send: async (call) => this.#change({ ...request, body: await encoding }, call, doneOf),
       async offer() {
         const encoded = await encoding;
         const write = op.put(whole, encoded, { ...options, codec: { ...anyValue, contentType } } as object);
@@ -182,20 +181,14 @@ export class TypedKeys<T> implements Keys<T> {
     return inOrder<Done | Refused | { readonly deleted: boolean }, typeof options>(this.#space, options, {
       keys: [{ key: whole }],
       send: (call) => {
-        const { caller, path } = this.#space;
+        const { caller } = this.#space;
         const deadline = new Deadline(caller, call);
         return this.#change<Done | { readonly deleted: boolean }>(
           request,
           call,
           async ({ revision, deleted = false, cursor }) => {
             if (cursor)
-              await finishPurge(
-                caller,
-                `${path}/scan?${this.#prefix.scanQuery({ key })}`,
-                cursor,
-                options,
-                deadline,
-              );
+              await finishPurge(caller, this.#rangePath("scan", { key }), cursor, options, deadline);
             return ifRevision === undefined ? { deleted } : { ok: true, revision };
           },
         );
@@ -274,9 +267,9 @@ export class TypedKeys<T> implements Keys<T> {
     } as const;
     const whole = this.#prefix.wholeKey(key);
     const offer = () => ({ write: op.touch(whole, ttl), bytes: whole.length });
-    return inOrder<Done | Refused, typeof options>(this.#space, options, {
+    return inOrder(this.#space, options, {
       keys: [{ key: whole }],
-      send: (call) => this.#change(request, call, ({ revision }) => ({ ok: true, revision }), ["not_found"]),
+      send: (call) => this.#change(request, call, doneOf, ["not_found"]),
       ...(expectedRevision(options) === undefined && { offer }),
     });
   }
@@ -297,23 +290,23 @@ export class TypedKeys<T> implements Keys<T> {
   scan(range: Range, options: ScanOptions & Delimited): Level<T>;
   scan(range: Range, options?: ScanOptions): Scan<T>;
   scan(range: Range, options: ScanOptions & Partial<Delimited> = {}): Level<T | undefined> {
-    const { caller, path } = this.#space;
+    const { caller } = this.#space;
     const { reverse, keysOnly, delimiter } = options;
     const query = { reverse, keys_only: keysOnly, ...freshness(options) };
     const read = (item: ScannedItem | { readonly prefix: JsonBytes }) => {
       if ("prefix" in item) return { prefix: textOf(this.#prefix.ownKey(item.prefix)) };
       return keysOnly ? bareEntry(this.#prefix.ownKey(item.key), item) : this.#entryOf(item, options);
     };
-    const target = `${path}/scan?${this.#prefix.scanQuery(range, delimiter)}`;
-    return new PagedListing<Entry<T | undefined> | CommonPrefix>(caller, target, query, options, read);
+    const path = this.#rangePath("scan", range, delimiter);
+    return new PagedListing<Entry<T | undefined> | CommonPrefix>(caller, path, query, options, read);
   }
 
   async count(range: Range, options: Read = {}): Promise<number> {
-    const { caller, path } = this.#space;
-    const target = `${path}/count?${this.#prefix.scanQuery(range)}`;
+    const { caller } = this.#space;
+    const path = this.#rangePath("count", range);
     let count = 0;
     for (let cursor: string | undefined; ; ) {
-      const request = { method: "GET", path: target, query: { ...freshness(options), cursor } } as const;
+      const request = { method: "GET", path, query: { ...freshness(options), cursor } } as const;
       const part = await callPage<{ count: number; cursor: string | null }>(caller, request, options);
       count += part.count;
       if (part.cursor === null) return count;
@@ -323,9 +316,8 @@ export class TypedKeys<T> implements Keys<T> {
 
   history(keys: Key | Range, options: HistoryOptions = {}): Listing<Version<T>> {
     // The checks have made `keys` a range.
-    const { caller, path } = this.#space;
-    const target = `${path}/history?${this.#prefix.scanQuery(keys as Range)}`;
-    return listChanges(caller, target, options, async (item) => {
+    const path = this.#rangePath("history", keys as Range);
+    return listChanges(this.#space.caller, path, options, async (item) => {
       const { content_type: _, ...version } = item;
       const entry =
         "value" in item ? await this.#entryOf(item, options) : { key: textOf(this.#prefix.ownKey(item.key)) };
@@ -349,14 +341,13 @@ export class TypedKeys<T> implements Keys<T> {
   }
 
   async deleteRange(range: Range, options: Call & Purge & Labelled = {}): Promise<Deleted> {
-    const { caller, path } = this.#space;
     // The check has rejected such a range without `all`.
     const isAll =
       !("key" in range) && Object.values(range).every((bound) => bound === true || bound.length === 0);
-    const selector = `${path}/scan?${this.#prefix.scanQuery(isAll ? {} : range)}`;
+    const path = this.#rangePath("scan", isAll ? {} : range);
     const all = (isAll && this.#prefix.text === "") || undefined;
     const query = { all, purge: options.purge === true || undefined };
-    return await deletePages(caller, { method: "DELETE", path: selector, query, isRouted: true }, options);
+    return await deletePages(this.#space.caller, { method: "DELETE", path, query, isRouted: true }, options);
   }
 
   #entryOf(item: ScannedItem, options: OnInvalid): Promise<Entry<T> | null> {
@@ -391,9 +382,17 @@ export class TypedKeys<T> implements Keys<T> {
     }
   }
 
+  #rangePath(route: "scan" | "count" | "history", range: Range, delimiter?: Key): string {
+    return `${this.#space.path}/${route}?${this.#prefix.scanQuery(range, delimiter)}`;
+  }
+
   #pathOf(key: Key): string {
     return this.#space.path + this.#prefix.pathOf(key);
   }
+}
+
+function doneOf({ revision }: Changed): Done {
+  return { ok: true, revision };
 }
 
 /** A view whose writes wait for no earlier ones (R122). */

@@ -1,10 +1,10 @@
 import { type Backoff, backoffMs } from "../base/backoff.ts";
-import { KvorumError, timeoutError } from "../base/errors.ts";
+import { KvorumError, restated, timeoutError } from "../base/errors.ts";
 import type { Attach, Call, Done, Entry, KeepTtl, Key, Keys, Refused, Write } from "../base/types.ts";
 import { pause } from "../base/within.ts";
 import { Deadline } from "../requests/deadline.ts";
 import { leaseIdOf, repeatableMsOf, type Space } from "../requests/space.ts";
-import { CommitSlots, idOf } from "../transactions/commit-slots.ts";
+import { CommitSlots, idOf, usedKeyError } from "../transactions/commit-slots.ts";
 import { contentionOf } from "../transactions/contention.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
 import { Reservation } from "../transactions/reservation.ts";
@@ -12,12 +12,13 @@ import { textOf } from "../values/bytes.ts";
 import {
   bytes,
   type Codec,
+  contentTypeOf,
   encodeValue,
   readHasHidden,
   type SchemaParts,
   schemaOf,
 } from "../values/codec.ts";
-import { writtenEntry } from "../values/entry.ts";
+import { KeyEntry } from "../values/entry.ts";
 import { keepsLifetime } from "../values/lifetime.ts";
 import type { KeyPrefix } from "../values/ranges.ts";
 import { Rewrite } from "../values/rewrite.ts";
@@ -107,10 +108,9 @@ export async function update<T>(
     );
     if (done === undefined) return undefined;
     if (value === null) return null;
-    const { expires, lease: id } = keeps
-      ? old
-      : { expires: caller.expiryOf({ ttl }), lease: leaseIdOf(lease) };
-    return writtenEntry(key, value, codec, done.revision, expires, id);
+    const lifetime = keeps ? old : { expires: caller.expiryOf({ ttl }), lease: leaseIdOf(lease) };
+    const contentType = contentTypeOf(codec, value);
+    return new KeyEntry(key, value, { ...lifetime, revision: done.revision, contentType });
   }
 
   await queueEntry.wait(deadline.leftMs, options);
@@ -133,7 +133,7 @@ export async function update<T>(
     }
     const pauseMs = backoffMs(conflictBackoff, conflicts);
     if (pauseMs >= deadline.leftMs)
-      throw timeoutError("update: timed out, every attempt conflicted with another write", "not_applied");
+      throw timeoutError("update: timed out, all runs conflicted with other writes", "not_applied");
     await pause(caller.seams, caller.jittered(pauseMs), options.signal);
   }
 }
@@ -167,16 +167,15 @@ export async function putOver<T>(
     try {
       return await put(stored);
     } catch (error) {
-      if (!KvorumError.is(error, "idempotency_conflict") && !KvorumError.is(error, "invalid_value"))
-        throw error;
+      if (!KvorumError.is(error, "idempotency_conflict", "invalid_value")) throw error;
       errors.push(error);
     }
   }
   if (errors.every(({ code }) => code === "invalid_value")) throw errors[0];
-  const message =
-    "put: an earlier call has used this idempotencyKey, so this call applied nothing. Either its value was " +
-    "different, or the stored fields that it kept have changed since";
-  throw new KvorumError("idempotency_conflict", message, { status: 422, outcome: "unknown" });
+  throw usedKeyError(
+    "put",
+    "Either its value was different, or the stored fields that it kept have changed since",
+  );
 }
 
 /**
@@ -214,5 +213,5 @@ export function codecsOver<T>(
 function unreadable(error: unknown): null {
   if (KvorumError.is(error, "forbidden")) return null;
   if (!KvorumError.is(error)) throw error;
-  throw new KvorumError(error.code, error.message, { ...error, cause: error.cause, outcome: "not_applied" });
+  throw restated(error, error.message, { outcome: "not_applied" });
 }

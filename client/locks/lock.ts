@@ -37,7 +37,7 @@ export async function acquireLock(
       const renewal = new Renewal(caller.seams, ttlMs, startMs, async (options) => {
         const touch = () => keys.touch(key, ttlMs + graceMs, { ...options, ifRevision: fence });
         const { ok } = await caller.tracer.untraced(touch);
-        if (!ok) throw conflict("the lock was lost: it expired or was deleted");
+        if (!ok) throw conflict("the lock has expired or was deleted");
       });
       const releaseWithin = async (timeoutMs: number): Promise<void> => {
         renewal.stop("the lock was released");

@@ -7,7 +7,7 @@ import { handlesOf } from "../base/handles.ts";
 import { alarm } from "../base/seams.ts";
 import type { Span } from "../base/tracer.ts";
 import type { Call, Duration } from "../base/types.ts";
-import { timedOut, within } from "../base/within.ts";
+import { atMost, timedOut } from "../base/within.ts";
 import type { Tx } from "../transactions/callback/types.ts";
 import { TxRoot } from "../transactions/callback/view.ts";
 import { bytes } from "../values/codec.ts";
@@ -125,15 +125,11 @@ export class JobAttempt<T> {
   async #runWithin(timeoutMs: number, job: Job<T>): Promise<void> {
     const { store, handler } = this.#worker;
     const after = (delayMs: number, run: () => void) => alarm(store.space.caller.seams, delayMs, run);
-    try {
-      await within({ after }, timeoutMs, undefined, async () => handler(job));
-    } catch (error) {
-      if (error !== timedOut) throw error;
-      const timeout = timeoutError(`the handler did not return within the timeout of ${timeoutMs} ms`);
-      this.#hasEnded = true;
-      this.#control.abort(timeout);
-      throw timeout;
-    }
+    if ((await atMost({ after }, timeoutMs, undefined, async () => handler(job))) !== timedOut) return;
+    const timeout = timeoutError(`the handler did not return within the timeout of ${timeoutMs} ms`);
+    this.#hasEnded = true;
+    this.#control.abort(timeout);
+    throw timeout;
   }
 
   /**

@@ -10,7 +10,15 @@ import { escapeKey, textOf } from "../values/bytes.ts";
 import { bytes, type Codec } from "../values/codec.ts";
 import { shortText } from "./jobs/arguments.ts";
 import { parseError } from "./jobs/errors.ts";
-import { errorKey, idOf, parseName, partitionPrefix, partitionsIn, priorityOf } from "./jobs/layout.ts";
+import {
+  dateOf,
+  errorKey,
+  idOf,
+  parseName,
+  partitionPrefix,
+  partitionsIn,
+  priorityOf,
+} from "./jobs/layout.ts";
 import type { QueueOptions } from "./jobs/types.ts";
 import { recordPrefix } from "./schedules.ts";
 import type { FailedJob, JobInfo, Queue } from "./types.ts";
@@ -160,13 +168,13 @@ export class QueueDirectory {
       const items = entries.map(({ key, value, contentType }) => {
         const name = parseName(key);
         const error = textOf(errors.get(errorKey(key)) ?? "");
-        const failedAt = new Date(Number(name.time) / 1_000);
+
         return {
           id: idOf(name),
           attempts: name.used,
           priority: priorityOf(name.nonce),
           ...parseError(error),
-          failedAt,
+          failedAt: dateOf(name.time),
           value,
           contentType,
           key: prefix + key,

@@ -30,7 +30,7 @@ export async function getJob<T>(
   const deadline = new Deadline(store.space.caller, given);
   const call = (): Call => {
     if (deadline.leftMs > 0) return deadline.call();
-    throw timeoutError("get: the search of the queue did not end before the timeout");
+    throw timeoutError("get: timed out searching the queue");
   };
   const holder = await client.at("", text).get(store.idKey(id), call());
   for await (const { prefix, key } of new JobSearch(store, id, holder?.value, call).all()) {

@@ -2,12 +2,12 @@ import type { Call, Entry, Keys, Range } from "../base/types.ts";
 import { type Condition, type Operation, op, when } from "../requests/operations.ts";
 import type { Space } from "../requests/space.ts";
 import { sendTransaction } from "../transactions/txn.ts";
-import { bytes } from "../values/codec.ts";
+import { bytes, encodedAs } from "../values/codec.ts";
 import type { OpenQueue } from "./context.ts";
 import { errorKey } from "./jobs/layout.ts";
 import { Readings } from "./jobs/readings.ts";
 import { partitionPrefixes } from "./jobs/search.ts";
-import { encoded, payloadBytesMax } from "./jobs/store.ts";
+import { payloadBytesMax } from "./jobs/store.ts";
 
 /** Limit of the jobs in one transaction. A move takes up to four of its 1,000 conditions and operations. */
 export const batchJobsMax = 240;
@@ -96,7 +96,7 @@ export class Partition {
       if (to || !holder) conditions.push(when.exists(prefix + key));
       writes.push(op.delete(prefix + key));
       if (key.startsWith("failed/")) writes.push(op.delete(prefix + errorKey(key)));
-      if (to) writes.push(op.put(prefix + to, null, { codec: encoded(value, contentType) }));
+      if (to) writes.push(op.put(prefix + to, null, { codec: encodedAs(value, contentType) }));
       if (to?.startsWith("failed/")) writes.push(op.put(prefix + errorKey(to), error));
       if (hint) writes.push(op.put(prefix + hint.key, "", { ttl: hint.ttl }));
     }

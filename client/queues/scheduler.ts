@@ -4,10 +4,11 @@ import { KvorumError } from "../base/errors.ts";
 import type { Call, Entry } from "../base/types.ts";
 import { op, when } from "../requests/operations.ts";
 import { sendTransaction } from "../transactions/txn.ts";
+import { encodedAs } from "../values/codec.ts";
 import type { Alarm } from "./alarm.ts";
 import type { Worker } from "./context.ts";
 import { waitingKey } from "./jobs/layout.ts";
-import { encoded } from "./jobs/store.ts";
+
 import type { Partition } from "./partition.ts";
 import { nextTimeMs, parseRecord, recordPrefix, type ScheduleRecord, templatePrefix } from "./schedules.ts";
 
@@ -130,7 +131,7 @@ export class JobScheduler<T> {
     const recordKey = prefix + recordPrefix + name;
     const then = [
       op.put(recordKey, { ...record, nextMs }),
-      op.put(jobKey, null, { codec: encoded(template.value, template.contentType) }),
+      op.put(jobKey, null, { codec: encodedAs(template.value, template.contentType) }),
     ];
     try {
       await sendTransaction(

@@ -1,7 +1,7 @@
 import { timeoutError } from "../base/errors.ts";
 import type { Seams } from "../base/seams.ts";
 import type { Call } from "../base/types.ts";
-import { timedOut, within } from "../base/within.ts";
+import { atMost, timedOut } from "../base/within.ts";
 import type { Caller } from "./caller.ts";
 
 export type Settled<R> = { readonly value: R } | { readonly error: unknown };
@@ -39,13 +39,13 @@ export class Deadline {
     const end = this.#seams.onCallback?.();
     const { signal } = this.#options;
     try {
-      const result = await within(this.#seams, this.leftMs, signal, () => settle(callback));
-      signal?.throwIfAborted();
-      // A callback that blocks the thread returns before the timer can fire.
-      if (this.leftMs > 0) return result;
-      if ("error" in result) throw result.error;
-    } catch (error) {
-      if (error !== timedOut) throw error;
+      const result = await atMost(this.#seams, this.leftMs, signal, () => settle(callback));
+      if (result !== timedOut) {
+        signal?.throwIfAborted();
+        // A callback that blocks the thread returns before the timer can fire.
+        if (this.leftMs > 0) return result;
+        if ("error" in result) throw result.error;
+      }
     } finally {
       end?.();
     }

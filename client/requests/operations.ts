@@ -86,14 +86,12 @@ const uncheckedOp: Operations = {
     writes: true,
     async body(_, repeatableMs?: number) {
       const codec = options.codec ?? (anyValue as unknown as Codec<T>);
-      const fields = {
-        content_type: contentTypeOf(codec, value),
-        value: toJson(await encodeValue(codec, value, repeatableMs)),
-      };
+
       return {
         put: {
           key: toJson(key),
-          ...fields,
+          content_type: contentTypeOf(codec, value),
+          value: toJson(await encodeValue(codec, value, repeatableMs)),
           ttl: ttlOf(options),
           keep_ttl: options.keepTtl || undefined,
           lease: leaseIdOf(options.lease),
@@ -256,7 +254,7 @@ export function unlessLossy<Part extends Condition>(
   const { key = "", replacesThrough } = part;
   if (!replacesThrough || !readHasHidden(replacesThrough, "", key)) return part;
   const message =
-    `op.put would drop stored fields of ${JSON.stringify(toJson(key))} that the schema strips; use ` +
+    `op.put of ${JSON.stringify(toJson(key))} would drop fields that the schema strips; use ` +
     `a view's put or a transaction, ${dropAdvice}`;
   return { ...part, body: async () => reject(message) };
 }

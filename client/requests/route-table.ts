@@ -48,9 +48,15 @@ export function slotOf(key: string, slots: number): number {
   const open = key.indexOf("{");
   const close = open < 0 ? 0 : key.indexOf("}", open);
   const tag = open >= 0 && close > open + 1 ? key.slice(open + 1, close) : key;
-  let hash = 0x811c9dc5;
-  for (let i = 0; i < tag.length; i++) hash = Math.imul(hash ^ tag.charCodeAt(i), 0x01000193);
+  let hash = fnv1a(tag);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
   return (hash ^ (hash >>> 16)) & (slots - 1);
+}
+
+/** The 32-bit FNV-1a hash of a string that has one character for each byte. */
+export function fnv1a(text: string): number {
+  let hash = 0x811c9dc5;
+  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
+  return hash >>> 0;
 }

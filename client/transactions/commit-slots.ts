@@ -1,9 +1,10 @@
-import { KvorumError } from "../base/errors.ts";
+import { KvorumError, restated } from "../base/errors.ts";
 import { toHex } from "../base/hex.ts";
 import type { Key } from "../base/types.ts";
 import type { Caller, CallOptions } from "../requests/caller.ts";
 import type { Deadline } from "../requests/deadline.ts";
 import { bodiesOf, type Condition, located, op, when } from "../requests/operations.ts";
+import { fnv1a } from "../requests/route-table.ts";
 import { jsonPost, type Space } from "../requests/space.ts";
 import { escapeKey, textOf } from "../values/bytes.ts";
 
@@ -27,6 +28,15 @@ export function ownerHeaders({ scope }: Space, { commitOf }: CommitOf): Readonly
     ...(scope && { "kvorum-idempotency-scope": escapeKey(scope) }),
     ...(commitOf && { "kvorum-commit-of": commitOf }),
   };
+}
+
+/** @param detail - what is known of the earlier call */
+export function usedKeyError(method: string, detail: string): KvorumError {
+  const message = `${method}: an earlier call has used this idempotencyKey, so this call applied nothing`;
+  return new KvorumError("idempotency_conflict", `${message}. ${detail}`, {
+    status: 422,
+    outcome: "unknown",
+  });
 }
 
 /** Where a call claims its slots. */
@@ -176,8 +186,8 @@ export class CommitSlots {
   }
 
   #conflict(): KvorumError {
-    const message = `${this.#method}: an earlier call with this idempotencyKey has reached its commit, so this call applied nothing. The earlier one was applied, unless it was interrupted there`;
-    return new KvorumError("idempotency_conflict", message, { status: 422, outcome: "unknown" });
+    const detail = "The earlier one has reached its commit, and was applied unless it was interrupted there";
+    return usedKeyError(this.#method, detail);
   }
 
   #remember(commit: Unreleased): void {
@@ -194,8 +204,7 @@ export class CommitSlots {
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
         // A later repeat may still learn the result.
-        if (error.retryable)
-          throw new KvorumError(error.code, error.message, { ...error, outcome: "unknown" });
+        if (error.retryable) throw restated(error, error.message, { outcome: "unknown" });
       }
     }
     return false;
@@ -236,9 +245,7 @@ export class CommitSlots {
  * original.
  */
 function derived(id: string, name: string): string {
-  let hash = 0x811c9dc5;
-  for (const char of `${id} ${name}`) hash = Math.imul(hash ^ char.charCodeAt(0), 0x01000193);
-  const digits = toHex(hash >>> 0, 8);
+  const digits = toHex(fnv1a(`${id} ${name}`), 8);
   return /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i.test(id)
     ? id.slice(0, -digits.length) + digits
     : `${id.slice(0, 119)}~${digits}`;

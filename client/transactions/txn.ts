@@ -1,4 +1,4 @@
-import { KvorumError } from "../base/errors.ts";
+import { afterPart, KvorumError } from "../base/errors.ts";
 import type { Write } from "../base/types.ts";
 import type { Query } from "../requests/caller.ts";
 import { bodiesOf, type Condition, type Operation, type OperationResult } from "../requests/operations.ts";
@@ -57,21 +57,10 @@ export async function runTransaction<
     (error: unknown) => {
       if (!KvorumError.is(error, "invalid_value") || !steps.some(({ writes }) => writes)) throw error;
       // `not_applied` would invite the caller to repeat the writes (R24).
-      const message = `the transaction was applied, but its result is invalid: ${error.message}`;
-      throw new KvorumError(error.code, message, { ...error, outcome: "unknown", cause: error });
+      throw afterPart(error, "the transaction was applied, but its result is invalid");
     },
   );
   return { succeeded, results: read } as TransactionResult<Then, Else>;
-}
-
-/** @throws KvorumError as `runTransaction` does */
-export async function runWithoutResults(
-  space: Space,
-  transaction: Transaction<Operations, Operations>,
-  options?: Omit<Write, "ttl">,
-): Promise<{ readonly succeeded: boolean }> {
-  const { succeeded } = await sendTransaction(space, transaction, true, options, {});
-  return { succeeded };
 }
 
 type Operations = readonly Operation<unknown>[];

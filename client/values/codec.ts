@@ -215,6 +215,11 @@ export const anyValue: Codec<Value> = {
   },
 };
 
+/** A codec that writes a value which is already encoded, whatever it is given. */
+export function encodedAs(value: ReturnType<Codec<Value>["encode"]>, contentType: string): Codec<Value> {
+  return { ...anyValue, contentType, encode: () => value };
+}
+
 export function isJsonType(contentType: string): boolean {
   return /[/+]json\b/.test(contentType);
 }

@@ -1,7 +1,7 @@
 import { KvorumError } from "../base/errors.ts";
 import type { Counted, Entry, Key, OnInvalid } from "../base/types.ts";
 import { fromJson, type JsonBytes, textOf, toBytes } from "./bytes.ts";
-import { type Codec, contentTypeOf, decodeValue } from "./codec.ts";
+import { type Codec, decodeValue } from "./codec.ts";
 
 /** A value and its metadata in a JSON response. */
 export interface Item {
@@ -13,7 +13,7 @@ export interface Item {
   readonly lease?: string;
 }
 
-class KeyEntry<T> implements Entry<T> {
+export class KeyEntry<T> implements Entry<T> {
   declare readonly key: string;
   declare readonly value: T;
   declare readonly revision: number;
@@ -22,14 +22,7 @@ class KeyEntry<T> implements Entry<T> {
   declare readonly lease?: string;
   readonly #key: Key;
 
-  constructor(
-    key: Key,
-    value: T,
-    revision: number,
-    contentType: string,
-    expires: Date | string | null | undefined,
-    lease?: string | null | undefined,
-  ) {
+  constructor(key: Key, value: T, { revision, contentType, expires, lease }: Omit<Stored, "value">) {
     this.key = textOf(key);
     this.value = value;
     this.revision = revision;
@@ -59,11 +52,11 @@ export interface Decoding<T> extends OnInvalid {
 export async function entryOf<T>(
   key: Key,
   { codec, prefix, onInvalid = "throw" }: Decoding<T>,
-  { value, revision, contentType, expires, lease }: Stored,
+  stored: Stored,
 ): Promise<Entry<T> | null> {
   try {
-    const decoded = await decodeValue(codec, prefix, key, value, contentType);
-    return new KeyEntry(key, decoded, revision, contentType, expires, lease);
+    const decoded = await decodeValue(codec, prefix, key, stored.value, stored.contentType);
+    return new KeyEntry(key, decoded, stored);
   } catch (thrown) {
     const isOwn = KvorumError.is(thrown, "invalid_value");
     if (!isOwn && onInvalid === "throw") throw thrown;
@@ -79,11 +72,12 @@ export async function entryOf<T>(
   }
 }
 
+/** A value before it is decoded. An entry of bytes fits this type. */
 export interface Stored {
   readonly value: Uint8Array;
   readonly revision: number;
   readonly contentType: string;
-  readonly expires?: string | null | undefined;
+  readonly expires?: Date | string | null | undefined;
   readonly lease?: string | null | undefined;
 }
 
@@ -99,19 +93,7 @@ export function storedOf({ value, revision, content_type, expires, lease }: Item
 
 /** An entry without its value. */
 export function bareEntry(key: Key, { revision, content_type = "", expires, lease }: Item): Entry<undefined> {
-  return new KeyEntry(key, undefined, revision, content_type, expires, lease);
-}
-
-/** The entry that a successful write created. */
-export function writtenEntry<T>(
-  key: Key,
-  value: T,
-  codec: Codec<T>,
-  revision: number,
-  expires?: Date,
-  lease?: string,
-): Entry<T> {
-  return new KeyEntry(key, value, revision, contentTypeOf(codec, value), expires, lease);
+  return new KeyEntry(key, undefined, { revision, contentType: content_type, expires, lease });
 }
 
 export function countedOf({ value, revision, expires }: Item): Counted {

@@ -204,9 +204,6 @@ export function isContainer(value: unknown): value is Fields {
 
 /** The `id` field, which identifies an object that the caller has copied. */
 export function idOf(value: unknown): Id | undefined {
-  return isObject(value) && isScalar(value["id"]) ? value["id"] : undefined;
-}
-
-function isScalar(value: unknown): value is string | number {
-  return typeof value === "string" || typeof value === "number";
+  const id = isObject(value) ? value["id"] : undefined;
+  return typeof id === "string" || typeof id === "number" ? id : undefined;
 }

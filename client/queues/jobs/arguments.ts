@@ -27,10 +27,10 @@ export function options(table: Readonly<Record<string, Check>>): Check {
 export const call: Table<Call> = a.callOfMany;
 export const callOptions: Check = options(call);
 
-export function integerUpTo(max: number): Check {
+export function integerUpTo(max: number, min = 1): Check {
   return is(
-    `an integer from 1 to ${max}`,
-    (given) => Number.isInteger(given) && (given as number) >= 1 && (given as number) <= max,
+    `an integer from ${min} to ${max}`,
+    (given) => Number.isInteger(given) && (given as number) >= min && (given as number) <= max,
   );
 }
 
@@ -78,8 +78,5 @@ export const adding: Table<AddOptions> = {
   attempts: integerUpTo(1e6),
   id: shortText,
   idTtl: span,
-  priority: is(
-    `an integer from -${priorityMax} to ${priorityMax}`,
-    (given) => Number.isInteger(given) && Math.abs(given as number) <= priorityMax,
-  ),
+  priority: integerUpTo(priorityMax, -priorityMax),
 };

@@ -6,7 +6,7 @@ import type { Call, Value } from "../../base/types.ts";
 import type { Caller } from "../../requests/caller.ts";
 import type { Space } from "../../requests/space.ts";
 import { toBytes } from "../../values/bytes.ts";
-import { anyValue, type Codec, contentTypeOf, encodeValue } from "../../values/codec.ts";
+import { anyValue, type Codec, contentTypeOf, encodedAs, encodeValue } from "../../values/codec.ts";
 import { ServerClock } from "./clock.ts";
 import {
   attemptsDefault,
@@ -49,11 +49,6 @@ export interface Addition {
   readonly id: string;
   /** The job comes first. */
   readonly writes: [Put, ...Put[]];
-}
-
-/** A codec that writes a value which is already encoded, whatever it is given. */
-export function encoded(value: string | Uint8Array, contentType: string): Codec<Value> {
-  return { ...anyValue, contentType, encode: () => value };
 }
 
 /** Where a queue is stored, and how jobs enter it. `kv.queue` and `tx.queue` share this. */
@@ -137,7 +132,7 @@ export class QueueStore<T> {
     const payload = await encodeValue(this.codec, value);
     if (toBytes(payload).length > payloadBytesMax)
       throw badParameter(`${method}: value is larger than 1 MiB`);
-    return encoded(payload, contentTypeOf(this.codec, value));
+    return encodedAs(payload, contentTypeOf(this.codec, value));
   }
 
   /**
@@ -160,7 +155,7 @@ export class QueueStore<T> {
     const key = this.prefixOf(partition) + (delay ? delayedKey(name) : waitingKey(name));
     const writes: Addition["writes"] = [{ key, codec: payload }];
     if (id) {
-      const codec = encoded(nonceField(name), contentTypeOf(anyValue, ""));
+      const codec = encodedAs(nonceField(name), contentTypeOf(anyValue, ""));
       const ttlMs = (delay ? msOf(delay) : 0) + msOf(idTtl);
       writes.push({ key: this.idKey(id), codec, ttl: Math.min(Math.ceil(ttlMs), spanMsMax) });
     }

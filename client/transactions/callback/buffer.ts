@@ -14,7 +14,7 @@ import { Rewrite } from "../../values/rewrite.ts";
 import type { Located, Scope } from "../commit-slots.ts";
 import { idOf } from "../commit-slots.ts";
 import { TxGate } from "./gate.ts";
-import type { KeyspaceRange, ReadSet, Row, RunReads } from "./reads.ts";
+import type { KeyspaceRange, ReadSet, RunReads } from "./reads.ts";
 
 /** A loop may end at any entry, so its pages start small and grow. */
 const pageRowsMin = 32;
@@ -47,6 +47,11 @@ export interface Guard {
   /** The code, status and message of the error after its failure. */
   readonly loss: readonly [Code, number, string];
   readonly lock?: Lock;
+}
+
+interface Row {
+  readonly key: string;
+  readonly stored: Stored;
 }
 
 /** One pass over a range. */
@@ -161,11 +166,8 @@ export class TxBuffer {
    * @returns a function that starts a pass; `isWhole` says that all its rows will be consumed
    */
   scan(range: KeyspaceRange, reverse: boolean, limit: number): (isWhole: boolean) => AsyncGenerator<Row> {
-    const written = [...this.#keys.values()]
-      .filter(
-        ({ keyspace, key, writes }) =>
-          keyspace === range.keyspace && writes.length > 0 && holds(range, toBytes(key)),
-      )
+    const written = this.#states("written")
+      .filter(({ keyspace, key }) => keyspace === range.keyspace && holds(range, toBytes(key)))
       .map(({ key, writes }) => [textOf(key), writes] as const);
     return (isWhole) =>
       this.#pass(range, reverse, limit, new Map(written), isWhole ? pageRowsMax : pageRowsMin);
@@ -197,8 +199,8 @@ export class TxBuffer {
       const last = page.rows.at(-1);
       if (cursor !== undefined && last === undefined) continue;
       const fetched =
-        cursor === undefined || last === undefined ? range : boundsUpTo(range, last.key, reverse);
-      const found = new Map(page.rows.map(({ key, stored }) => [textOf(key), stored]));
+        cursor === undefined || last === undefined ? range : boundsUpTo(range, last.keyBytes, reverse);
+      const found = new Map(page.rows.map((row) => [row.key, row]));
       const keys = [...new Set([...found.keys(), ...written.keys()])]
         .map(toBytes)
         .filter((key) => holds(fetched, key))
@@ -216,7 +218,7 @@ export class TxBuffer {
         const stored = await this.#after(state, written.get(name) ?? []);
         written.delete(name);
         if (stored === null) continue;
-        yield { key, stored };
+        yield { key: name, stored };
         left -= 1;
         if (left <= 0) return;
       }
@@ -245,7 +247,7 @@ export class TxBuffer {
   }
 
   operations(): Operation<unknown>[] {
-    return [...this.#keys.values()].flatMap(({ keyspace, writes }) =>
+    return this.#states("written").flatMap(({ keyspace, writes }) =>
       writes.map(({ operation }) => located(this.#space, keyspace, operation)),
     );
   }

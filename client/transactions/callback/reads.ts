@@ -49,11 +49,6 @@ export interface TxClient {
   readonly snapshot: (options: SnapshotOptions) => Promise<Snapshot<Uint8Array>>;
 }
 
-export interface Row {
-  readonly key: Uint8Array;
-  readonly stored: Stored;
-}
-
 /** A part of the store at one instant during the call. */
 type FixedState =
   /** The `reserved` keys were read separately, so a run that uses them is validated. */
@@ -95,21 +90,19 @@ export class RunReads {
     // reads need no ReadIndex, and no result depends on the clocks of the leader's lease (R67).
     await undefined;
     const options: Read = this.gets > 1 ? { consistency: "leader", ...given } : given;
-    const entry = await this.#client.keysOf(keyspace).get(key, options).catch(this.#fail);
-    return entry && storedOfEntry(entry);
+    return await this.#client.keysOf(keyspace).get(key, options).catch(this.#fail);
   }
 
   /** @returns at most `limit` rows, and the cursor for the following ones unless the range has ended */
   async page(
     { keyspace, ...range }: KeyspaceRange,
     page: { readonly reverse: boolean; readonly limit: number; readonly cursor: string | undefined },
-  ): Promise<{ readonly rows: readonly Row[]; readonly cursor: string | undefined }> {
+  ): Promise<{ readonly rows: readonly Entry<Uint8Array>[]; readonly cursor: string | undefined }> {
     const selected = range.end.length > 0 ? range : { start: range.start };
     const options = { ...this.#optionsFor(keyspace, () => range), ...page };
     try {
       for await (const { entries, cursor } of this.#client.keysOf(keyspace).scan(selected, options).pages()) {
-        const rows = entries.map((entry) => ({ key: entry.keyBytes, stored: storedOfEntry(entry) }));
-        return { rows, cursor: cursor ?? undefined };
+        return { rows: entries, cursor: cursor ?? undefined };
       }
     } catch (error) {
       this.#fail(error);
@@ -263,8 +256,4 @@ function commonPrefix(ranges: readonly Bounds[]): Uint8Array {
   let prefix = ranges[0]?.start.subarray(0, prefixBytesMax) ?? toBytes("");
   for (const range of ranges) while (!covers(boundsOf({ prefix }), range)) prefix = prefix.subarray(0, -1);
   return prefix;
-}
-
-function storedOfEntry({ value, revision, contentType, expires, lease }: Entry<Uint8Array>): Stored {
-  return { value, revision, contentType, expires: expires?.toISOString(), lease };
 }

@@ -184,7 +184,8 @@ class TxCall<R> {
     if (rerun.kind === "at-once") return;
     if (rerun.kind === "back-off") {
       this.#leave();
-      return await this.#backOff(rerun.step);
+      await this.#backOff(rerun.step);
+      return;
     }
     await this.#queueFor(rerun.keys);
     if (rerun.step !== undefined) await this.#backOff(rerun.step);
@@ -307,7 +308,7 @@ class TxCall<R> {
     return Math.min(this.#deadline.leftMs / 2, lastRunMsMax);
   }
 
-  #backOff(step: number): Promise<void> {
+  #backOff(step: number): Promise<unknown> {
     const { caller } = this.#client.space;
     const backoff = { minMs: this.#runMs / 4, maxMs: this.#deadline.leftMs * pauseShareMax };
     const pauseMs = backoffMs(backoff, step);

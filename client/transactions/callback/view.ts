@@ -7,8 +7,8 @@ import type { QueueOptions, TxQueue } from "../../queues/jobs/types.ts";
 import { op } from "../../requests/operations.ts";
 import { arrayOf } from "../../requests/scan.ts";
 import { leaseIdOf, spaceOf } from "../../requests/space.ts";
-import { textOf, toBytes } from "../../values/bytes.ts";
-import { anyValue, type Codec, contentTypeOf, counter, encodeValue } from "../../values/codec.ts";
+import { toBytes } from "../../values/bytes.ts";
+import { anyValue, type Codec, contentTypeOf, counter, encodedAs, encodeValue } from "../../values/codec.ts";
 import { entryOf, type Stored } from "../../values/entry.ts";
 import { keepsLifetime } from "../../values/lifetime.ts";
 import { KeyPrefix } from "../../values/ranges.ts";
@@ -63,7 +63,7 @@ class TxView<T> implements TxKeys<T> {
     const decode = (key: Key, stored: Stored) => this.#entryOf(key, stored, { onInvalid });
     async function* entries(isWhole: boolean): AsyncGenerator<Entry<T>> {
       for await (const { key, stored } of pass(isWhole)) {
-        const entry = await decode(prefix.ownKey(textOf(key)), stored);
+        const entry = await decode(prefix.ownKey(key), stored);
         if (entry !== null) yield entry;
       }
     }
@@ -83,15 +83,15 @@ class TxView<T> implements TxKeys<T> {
     rewrite.checkWrite(this.#codec, place);
     // Encoding starts now, so that later changes of `value` do not count. The commit or a read reports its
     // failure.
-    const encoded = encodeValue(rewrite.codecFor(this.#codec, place), value);
-    void this.#buffer.gate.read(() => encoded);
+    const encoding = encodeValue(rewrite.codecFor(this.#codec, place), value);
+    void this.#buffer.gate.read(() => encoding);
     const contentType = contentTypeOf(this.#codec, value);
-    const codec = { ...anyValue, contentType, encode: () => encoded };
+    const codec = encodedAs(encoding, contentType);
     const operation = op.put(this.#prefix.wholeKey(key), null, { ...options, codec });
-    const own = { expires: this.#expiryOf(options), lease: leaseIdOf(options.lease) };
+    const own = { expires: this.#buffer.caller.expiryOf(options), lease: leaseIdOf(options.lease) };
     const after: Buffered["after"] = async (before) => {
       const { expires, lease } = (options.keepTtl && (await before())) || own;
-      return { value: toBytes(await encoded), revision: 0, contentType, expires, lease };
+      return { value: toBytes(await encoding), revision: 0, contentType, expires, lease };
     };
     // The lifetime to keep may come from an earlier write of this transaction.
     this.#buffer.write(this.#keyspace, { operation, after, keepsTtl: options.keepTtl }, !options.keepTtl);
@@ -125,7 +125,7 @@ class TxView<T> implements TxKeys<T> {
     const whole = this.#prefix.wholeKey(key);
     const operation = op.increment(whole, by, options);
     const created = { value: toBytes("0"), revision: 0, contentType: counter.contentType };
-    const expires = this.#expiryOf(options);
+    const expires = this.#buffer.caller.expiryOf(options);
     const after: Buffered["after"] = async (before) =>
       incremented(whole, (await before()) ?? { ...created, expires }, by);
     this.#buffer.write(this.#keyspace, { operation, after }, false);
@@ -145,10 +145,6 @@ class TxView<T> implements TxKeys<T> {
 
   #placeOf(key: Key): Place {
     return { keyspace: this.#keyspace, prefix: this.#prefix.text, key };
-  }
-
-  #expiryOf(options: Ttl): string | undefined {
-    return this.#buffer.caller.expiryOf(options)?.toISOString();
   }
 }
 
