@@ -119,35 +119,30 @@ export class Health {
   }
 
   #checkRoundTrips(nowMs: number): boolean {
-    this.#wasCpuBound ||= this.#parts.isCpuBound?.() ?? false;
-    if (nowMs - this.#windowAtMs < heartbeatsPerWindow * this.#parts.timing.heartbeatMs) return false;
+    const { isCpuBound, timing, liveness, logger } = this.#parts;
+    this.#wasCpuBound ||= isCpuBound?.() ?? false;
+    if (nowMs - this.#windowAtMs < heartbeatsPerWindow * timing.heartbeatMs) return false;
     this.#windowAtMs = nowMs;
     const wasSlow = this.slowness !== undefined;
-    this.#slowNode.sample(this.#parts.liveness.takeRoundTrips(this.#cold), this.#wasCpuBound);
+    this.#slowNode.sample(liveness.takeRoundTrips(this.#cold), this.#wasCpuBound);
     this.#wasCpuBound = false;
     const { slowness } = this;
     if ((slowness !== undefined) === wasSlow) return false;
-    if (slowness === undefined) this.#parts.logger.info({}, "node is no longer slower than its peers");
-    else
-      this.#parts.logger.warn(
-        { ...slowness },
-        "node is much slower than its peers; transferring leaderships",
-      );
+    if (slowness === undefined) logger.info({}, "node is no longer slower than its peers");
+    else logger.warn({ ...slowness }, "node is much slower than its peers; transferring leaderships");
     return true;
   }
 
   #checkDisk(nowMs: number): boolean {
+    const { timing, engine, writer, logger } = this.#parts;
     const before = this.ailment;
-    this.#stallMs = Math.max(
-      this.#stallMs,
-      nowMs - (this.#checkedAtMs ?? nowMs) - 2 * this.#parts.timing.tickMs,
-    );
+    this.#stallMs = Math.max(this.#stallMs, nowMs - (this.#checkedAtMs ?? nowMs) - 2 * timing.tickMs);
     this.#checkedAtMs = nowMs;
     this.#followTier();
     this.#checkDebt(nowMs);
     if (nowMs - this.#spaceAtMs >= this.#spaceEveryMs) {
       this.#spaceAtMs = nowMs;
-      const space = this.#parts.engine.diskSpace();
+      const space = engine.diskSpace();
       this.#space = freeSpaceLevelOf(space, this.#space);
       this.#spareBytes = space.freeBytes - lowSpaceThresholdBytes(space.totalBytes, space.marginBytes);
     }
@@ -157,15 +152,10 @@ export class Health {
     }
     const { ailment } = this;
     if (ailment === before) return false;
-    const { freeBytes } = this.#parts.engine.diskSpace();
-    const found = {
-      ailment,
-      syncMs: this.#syncMs,
-      freeBytes,
-      debtShare: this.#parts.writer.pressure.debtShare,
-    };
-    if (ailment === undefined) this.#parts.logger.info(found, "disk has recovered");
-    else this.#parts.logger.warn(found, "disk is unhealthy; transferring leaderships");
+    const { freeBytes } = engine.diskSpace();
+    const found = { ailment, syncMs: this.#syncMs, freeBytes, debtShare: writer.pressure.debtShare };
+    if (ailment === undefined) logger.info(found, "disk has recovered");
+    else logger.warn(found, "disk is unhealthy; transferring leaderships");
     return true;
   }
 
@@ -179,16 +169,13 @@ export class Health {
 
   /** Debt that most peers have too is overload, which moving the leaders would not relieve. */
   #checkDebt(nowMs: number): void {
-    const { pacedBytesPerSMin } = this.#parts.limits;
+    const { limits, liveness, timing } = this.#parts;
+    const { pacedBytesPerSMin } = limits;
     const isLagging =
-      this.writeBytesPerS < pacedBytesPerSMin &&
-      this.#parts.liveness.mostAccept(pacedBytesPerSMin, this.#cold);
+      this.writeBytesPerS < pacedBytesPerSMin && liveness.mostAccept(pacedBytesPerSMin, this.#cold);
     this.#laggingSinceMs = isLagging ? (this.#laggingSinceMs ?? nowMs) : undefined;
-    if (
-      nowMs - (this.#laggingSinceMs ?? nowMs) >=
-      slowTablesHeartbeats.after * this.#parts.timing.heartbeatMs
-    )
-      this.#slowTablesUntilMs = nowMs + slowTablesHeartbeats.lasts * this.#parts.timing.heartbeatMs;
+    if (nowMs - (this.#laggingSinceMs ?? nowMs) >= slowTablesHeartbeats.after * timing.heartbeatMs)
+      this.#slowTablesUntilMs = nowMs + slowTablesHeartbeats.lasts * timing.heartbeatMs;
     else if (nowMs >= (this.#slowTablesUntilMs ?? nowMs)) this.#slowTablesUntilMs = undefined;
   }
 
