@@ -1,7 +1,7 @@
 import { type Codec, codecOf, diskConditions, type TypeOf } from "#proto";
 
 const records = {
-  /** The payload of a node heartbeat. Behind the upgrade barrier, a peer may send only three fields (R141). */
+  /** A node heartbeat. Behind the upgrade barrier, a peer may send only the first three fields (R141). */
   Heartbeat: {
     /** No receiver uses it, but release 0.10.0 cannot decode a heartbeat without it. */
     wallMicros: "uint",

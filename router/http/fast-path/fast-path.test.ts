@@ -19,6 +19,7 @@ import { HttpMetrics } from "../server/metrics.ts";
 import { stalledMs, UnreadResponses } from "../server/unread.ts";
 import { type HttpFixture, httpFixtures, served } from "../testing/fixture.ts";
 import { FastConnection, type FastPathService } from "./connection.ts";
+import { FastExchange } from "./exchange.ts";
 import { HeadParser } from "./head-parser.ts";
 
 const createFixture = httpFixtures(onTestFinished);
@@ -347,8 +348,6 @@ it("R76, R78: the fast path passes on the time of a read and the action of a wri
   expect(fixture.attributions).toEqual([{ by: "", action: "fix-1" }]);
 });
 
-// node:http discards bytes that arrive in the same chunk as such a request, so the next response cannot be
-// compared.
 it("a reservation keeps the fast path, and one whose client has gone is released", async () => {
   const { fixture, talk, dial } = await serve();
   const granted = { state: "granted", waited: true } as const;
@@ -359,17 +358,37 @@ it("a reservation keeps the fast path, and one whose client has gone is released
   expect(readByNode).toBe(0);
 
   const release = vi.spyOn(fixture.reservations, "release");
+  const longPoll = vi.spyOn(FastExchange.prototype, "disconnectOnRevocation");
+  onTestFinished(() => longPoll.mockRestore());
   const grants: (() => void)[] = [];
   fixture.reservations.reserve = (_intent, done) => void grants.push(() => done(granted));
   const socket = dial().on("error", () => {});
   socket.write(request);
   await vi.waitFor(() => expect(grants).toHaveLength(1));
   socket.resetAndDestroy();
-  await pause(200);
+  await expect.poll(() => longPoll.mock.contexts[0].isDisconnected).toBe(true);
   grants[0]?.();
   expect(release).toHaveBeenCalledWith("0123456789abcdef");
 });
 
+it("R83: a reservation that waits on the fast path ends with its token", async () => {
+  const { fixture, dial } = await serve({ tokens: parseTokenFile("writer write") as TokenRule[] });
+  const reserve = vi.fn();
+  fixture.reservations.reserve = reserve;
+  const body = JSON.stringify({ id: "0123456789abcdef", keys: [{ key: "k" }], ttl: "2s" });
+  const request = post("/v1/reservations", body, "application/json");
+  const socket = dial().resume();
+  onTestFinished(() => void socket.destroy());
+  socket.write(request.replace(host, `${host}Authorization: Bearer writer\r\n`));
+  await vi.waitFor(() => expect(reserve).toHaveBeenCalledOnce());
+  expect(readByNode).toBe(0);
+  fixture.server.replaceTokens(parseTokenFile("another write") as TokenRule[]);
+  await once(socket, "end");
+  expect(socket.bytesRead).toBe(0);
+});
+
+// node:http discards bytes that arrive in the same chunk as such a request, so the next response cannot be
+// compared.
 it("an upgrade to HTTP/2 is ignored", async () => {
   const { fixture, talk } = await serve();
   const offer = "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQ\r\n";
