@@ -75,6 +75,7 @@ export {
   escapeKey,
   evenBoundaries,
   inRange,
+  isBefore,
   keyBytesMax,
   type Partition,
   rangesOverlap,
@@ -294,7 +295,9 @@ export {
 export {
   counterContentType,
   expiryAfter,
+  hasLease,
   hasLifetimeEnded,
+  matchesRevision,
   parseCounter,
   touchHolds,
 } from "./log/op-rules.ts";

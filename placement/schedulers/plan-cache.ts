@@ -1,4 +1,5 @@
 import type { ApiType, GroupId, NodeId } from "#proto";
+import { setNewest } from "#runtime";
 import type { Model } from "../model/model.ts";
 import type { Task } from "../state/records.ts";
 import { type Estimate, estimateWork, transferEtaMs } from "./estimates.ts";
@@ -102,9 +103,7 @@ export class PlanCache {
     this.#count += 1;
     const name = `p${this.#term}-${this.#count}`;
     const id = `${name}-${this.#checksum(name)}`;
-    this.#plans.set(id, { plan, premises: premisesOf(model, plan) });
-    const [oldest] = this.#plans.keys();
-    if (this.#plans.size > plansMax && oldest !== undefined) this.#plans.delete(oldest);
+    setNewest(this.#plans, id, { plan, premises: premisesOf(model, plan) }, plansMax);
     return id;
   }
 

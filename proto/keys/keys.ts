@@ -80,9 +80,14 @@ function mix(hash: number): number {
   return (h ^ (h >>> 16)) >>> 0;
 }
 
+/** Whether a key precedes the end of a range. An empty `end` is unbounded. */
+export function isBefore(key: Uint8Array, end: Uint8Array): boolean {
+  return end.length === 0 || compareBytes(key, end) < 0;
+}
+
 /** Whether `key` is in [start, end). An empty `end` is unbounded. */
 export function inRange(key: Uint8Array, start: Uint8Array, end: Uint8Array): boolean {
-  return compareBytes(key, start) >= 0 && (end.length === 0 || compareBytes(key, end) < 0);
+  return compareBytes(key, start) >= 0 && isBefore(key, end);
 }
 
 /** Whether [aStart, aEnd) and [bStart, bEnd) share a key. */

@@ -5,7 +5,7 @@
  * @module
  */
 import { latin1Of } from "../codec/bytes.ts";
-import { dateMsMax, type Lifetime, type TouchOp } from "./txn.ts";
+import { dateMsMax, type Lifetime, type TouchOp, type TxnOp } from "./txn.ts";
 
 /**
  * When a key with this lifetime expires, in ms since 1970; undefined if it never does.
@@ -62,4 +62,13 @@ export function parseCounter(value: Uint8Array): number | undefined {
  */
 export function counterContentType(before: string | undefined): string {
   return before !== undefined && /[/+]json\b/.test(before) ? before : "text/plain";
+}
+
+/** Whether `revision`, which is 0 for an absent key, is in a list of a `Condition`. */
+export function matchesRevision(revisions: "any" | readonly number[], revision: number): boolean {
+  return revisions === "any" ? revision !== 0 : revisions.includes(revision);
+}
+
+export function hasLease(op: TxnOp | undefined): boolean {
+  return op?.kind === "put" && op.lease !== undefined;
 }

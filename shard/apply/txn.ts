@@ -12,6 +12,7 @@ import {
   hasBasicEncoding,
   hasLifetimeEnded,
   lifetimeOf,
+  matchesRevision,
   noAttribution,
   type OverLimit,
   operationTags,
@@ -361,12 +362,8 @@ function hasValue(current: StoredValue | undefined, value: Uint8Array): boolean 
 
 /** Evaluates If-Match and If-None-Match (RFC 9110). Revision 0 stands for an absent key, in the lists too. */
 function conditionHolds({ match, noneMatch }: Condition, revision: number): boolean {
-  if (match !== undefined && !matches(match, revision)) return false;
-  return noneMatch === undefined || !matches(noneMatch, revision);
-}
-
-function matches(revisions: "any" | readonly number[], revision: number): boolean {
-  return revisions === "any" ? revision !== 0 : revisions.includes(revision);
+  if (match !== undefined && !matchesRevision(match, revision)) return false;
+  return noneMatch === undefined || !matchesRevision(noneMatch, revision);
 }
 
 function expiryField(expiresMs: number | undefined): { expiresMs?: number } {

@@ -4,22 +4,22 @@
  * @module
  */
 import { compareBytes, type DeletedEdge, keyAfter, latin1Of } from "#proto";
-import type { Engine } from "#storage";
+import { type Engine, keyBytes } from "#storage";
 import type { KeyRange } from "../store/owned-rows.ts";
 import { StoredRows } from "../store/stored-sizes.ts";
-import { boundaryBetween, bytesOfKey, groupsCutBy, shortestBetween } from "./key-groups.ts";
+import { boundaryBetween, groupsCutBy, shortestBetween } from "./key-groups.ts";
 
 /** The boundary between a key and the stored keys before it; undefined if the shard has none. */
 export function boundaryBefore(rows: StoredRows, shard: KeyRange, key: Uint8Array): Uint8Array | undefined {
   if (compareBytes(key, shard.start) <= 0) return undefined;
   const previous = rows.edgeKey({ ...shard, end: key }, "last");
-  return previous && bytesOfKey(boundaryBetween(latin1Of(previous), latin1Of(key)));
+  return previous && keyBytes(boundaryBetween(latin1Of(previous), latin1Of(key)));
 }
 
 /** The boundary between a key and the stored keys after it; undefined if the shard has none. */
 export function boundaryAfter(rows: StoredRows, shard: KeyRange, key: Uint8Array): Uint8Array | undefined {
   const next = rows.edgeKey({ ...shard, start: keyAfter(key) }, "first");
-  return next && bytesOfKey(shortestBetween(latin1Of(key), latin1Of(next)));
+  return next && keyBytes(shortestBetween(latin1Of(key), latin1Of(next)));
 }
 
 /** The run before the first live key of a range shard, or after its last, if another shard adjoins it. */

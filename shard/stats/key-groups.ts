@@ -44,7 +44,3 @@ export function shortestBetween(before: string, after: string): string {
 export function groupsCutBy(boundary: string): number {
   return sharedGroups(boundary.slice(0, -1), boundary);
 }
-
-export function bytesOfKey(key: string): Uint8Array {
-  return Buffer.from(key, "latin1");
-}

@@ -11,10 +11,10 @@ import {
   slotBoundary,
   slotsOf,
 } from "#proto";
-import type { Engine } from "#storage";
+import { type Engine, keyBytes } from "#storage";
 import type { KeyRange } from "../store/owned-rows.ts";
 import { StoredRows } from "../store/stored-sizes.ts";
-import { boundaryBetween, bytesOfKey, groupPrefix, sharedGroups } from "./key-groups.ts";
+import { boundaryBetween, groupPrefix, sharedGroups } from "./key-groups.ts";
 import { loadBoundaries } from "./load-boundaries.ts";
 import type { KeySpan } from "./load-sample.ts";
 import { sizeQuantiles } from "./size-quantiles.ts";
@@ -74,7 +74,7 @@ export function splitByLoad(
   if (blocked !== undefined) return blocked;
   const found = loadBoundaries(sampled, spec.ways, spec.partition);
   if (found.kind === "blocked") return { kind: "blocked", reason: indivisibilityTexts[found.reason] };
-  return suggestion(found.boundaries.map(bytesOfKey), shard, "the load is outside the shard's range");
+  return suggestion(found.boundaries.map(keyBytes), shard, "the load is outside the shard's range");
 }
 
 /**
@@ -88,7 +88,7 @@ function groupEdgeNear(
 ): Uint8Array {
   const prefix = groupPrefix(latin1Of(middle), sharedGroups(latin1Of(low), latin1Of(high)));
   if (prefix === undefined) return middle;
-  const start = bytesOfKey(prefix);
+  const start = keyBytes(prefix);
   const end = prefixEnd(start);
   const isEndNear = end !== undefined && compareBytes(end, high) <= 0;
   const next = isEndNear ? rows.edgeKey({ ...shard, start: end }, "first") : undefined;
@@ -96,7 +96,7 @@ function groupEdgeNear(
   const bytesBefore = rows.bytes({ ...shard, start, end: middle });
   const bytesAfter = rows.bytes({ ...shard, start: middle, end: next });
   if (compareBytes(start, low) > 0 && bytesBefore <= bytesAfter) return start;
-  return bytesOfKey(boundaryBetween(prefix, latin1Of(next)));
+  return keyBytes(boundaryBetween(prefix, latin1Of(next)));
 }
 
 function checkSplittable(

@@ -2,7 +2,7 @@
  * Where a range of user keys lies among the encoded keys of a hash keyspace.
  * @module
  */
-import { compareBytes, concatBytes, type KeyBounds, noBytes, slotAt, slotBoundary } from "#proto";
+import { compareBytes, concatBytes, isBefore, type KeyBounds, noBytes, slotAt, slotBoundary } from "#proto";
 import { type Rows, readEach, type ScanOptions, withReadAhead } from "#storage";
 import type { Budget } from "./budget.ts";
 import type { KeyRange } from "./owned-rows.ts";
@@ -16,11 +16,6 @@ export const probeBytesMax = 1_048_576;
 
 /** Limits of one read-ahead. */
 const ahead = { growth: 8, slotsMax: 256, rowsPerSlotMin: 6, rowsMax: 4096, bytesMax: 2 * 2 ** 20 };
-
-/** @param end - empty if unbounded */
-export function isBefore(key: Uint8Array, end: Uint8Array): boolean {
-  return end.length === 0 || compareBytes(key, end) < 0;
-}
 
 /** The start of the next slot; undefined after the last slot that a keyspace can have. */
 export function nextSlotStart(slot: number): Uint8Array | undefined {

@@ -6,6 +6,7 @@
 import {
   compareBytes,
   compareNewestFirst,
+  isBefore,
   keyAfter,
   type ListedVersion,
   type ShardDescriptor,
@@ -20,7 +21,7 @@ import { type Range, type Rows, readEach, type ScanOptions, withReadAhead } from
 import { Budget } from "../store/budget.ts";
 import { itemsAhead, metered, type RowSource } from "../store/ranges.ts";
 import { ReplacedRows } from "../store/renewals.ts";
-import { isBefore, nextSlotStart, readSlotsAhead, spanInSlot } from "../store/slot-spans.ts";
+import { nextSlotStart, readSlotsAhead, spanInSlot } from "../store/slot-spans.ts";
 import { readKey } from "../store/user-rows.ts";
 import { type SavedVersion, VersionReader } from "../store/version-reader.ts";
 import type { Version } from "../store/versions.ts";

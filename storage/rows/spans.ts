@@ -1,3 +1,4 @@
+import { partitionPoint } from "#runtime";
 import type { Family, PackedPage, Range } from "../contract/engine.ts";
 import { keyBytes, keyText } from "./key-text.ts";
 
@@ -27,14 +28,7 @@ export function rangeOf(family: Family, { start, end }: Span): Range {
 
 /** The index of the first span that ends after `key`. The spans are disjoint and in key order. */
 export function firstEndingAfter(spans: readonly Span[], key: string): number {
-  let low = 0;
-  let high = spans.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if ((spans[middle] as Span).end > key) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+  return partitionPoint(spans, ({ end }) => end <= key);
 }
 
 /** The indexes [from, to) of the spans that overlap `span`. */

@@ -366,7 +366,7 @@ it("a reservation keeps the fast path, and one whose client has gone is released
   socket.write(request);
   await vi.waitFor(() => expect(grants).toHaveLength(1));
   socket.resetAndDestroy();
-  await expect.poll(() => longPoll.mock.contexts[0].isDisconnected).toBe(true);
+  await expect.poll(() => longPoll.mock.contexts[0]).toHaveProperty("isDisconnected", true);
   grants[0]?.();
   expect(release).toHaveBeenCalledWith("0123456789abcdef");
 });

@@ -1,4 +1,4 @@
-import { equalBytes, latin1Of, type TxnOp } from "#proto";
+import { equalBytes, hasLease, latin1Of, type TxnOp } from "#proto";
 import { commandOpsMax } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import type { Operation } from "./operations.ts";
@@ -12,10 +12,6 @@ export interface BatchGroup {
   /** The position of the first operation in the batch. */
   readonly start: number;
   readonly ops: readonly TxnOp[];
-}
-
-export function hasLease(op: TxnOp | undefined): boolean {
-  return op?.kind === "put" && op.lease !== undefined;
 }
 
 /** @returns undefined unless all operations can share commands */

@@ -41,11 +41,6 @@ export function rejectConditions(headers: IncomingHttpHeaders, ...more: readonly
       throw new Problem("bad_parameter", `header ${name}: only allowed on single-key requests`);
 }
 
-/** Whether `revision` (0 for an absent key) matches one header's list. */
-export function matches(tags: "any" | readonly number[], revision: number): boolean {
-  return tags === "any" ? revision !== 0 : tags.includes(revision);
-}
-
 const tag = /[ \t]*(?:W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[ \t]*(,|$)/y;
 
 function parseTags(header: string, text: string): "any" | number[] {

@@ -1,12 +1,12 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { parseDurationMs } from "#proto";
+import { matchesRevision, parseDurationMs } from "#proto";
 import { Problem } from "../api/problem.ts";
 import { authorise, fullPermissions, parseTokenFile, permissionsWithin } from "../auth/access.ts";
 import { Authenticator, tokenIn } from "../auth/authenticator.ts";
 import { OriginGuard } from "../auth/origin.ts";
 import { negotiate } from "./accept.ts";
-import { matches, parseConditions } from "./conditions.ts";
+import { parseConditions } from "./conditions.ts";
 import { decodeBytes, decodeText } from "./escapes.ts";
 import { Query } from "./query.ts";
 import { keyTarget } from "./target.ts";
@@ -147,13 +147,13 @@ describe("conditions", () => {
   });
 
   it("* matches an existing key, and 0 an absent one", () => {
-    expect([matches("any", 0), matches("any", 3), matches([0], 0), matches([3], 3), matches([], 3)]).toEqual([
-      false,
-      true,
-      true,
-      true,
-      false,
-    ]);
+    expect([
+      matchesRevision("any", 0),
+      matchesRevision("any", 3),
+      matchesRevision([0], 0),
+      matchesRevision([3], 3),
+      matchesRevision([], 3),
+    ]).toEqual([false, true, true, true, false]);
   });
 });
 

@@ -1,4 +1,4 @@
-import { type Attribution, batchIdempotencyKey, type TxnOpSuccess } from "#proto";
+import { type Attribution, batchIdempotencyKey, hasLease, type TxnOpSuccess } from "#proto";
 import {
   executeGroup,
   executeInBulk,
@@ -11,7 +11,7 @@ import {
 } from "#router/routing";
 import { Problem, problemFields } from "../../api/problem.ts";
 import { readAttribution } from "../../request/attribution.ts";
-import { type BatchGroup, bulkOpsOf, hasLease, readGroups } from "../../request/batch-groups.ts";
+import { type BatchGroup, bulkOpsOf, readGroups } from "../../request/batch-groups.ts";
 import { overBudget } from "../../request/body.ts";
 import { readFreshness } from "../../request/data-request.ts";
 import type { Format } from "../../request/formats.ts";

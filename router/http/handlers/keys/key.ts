@@ -1,10 +1,10 @@
-import { type Condition, lifetimeOf, noBytes, type TxnOp } from "#proto";
+import { type Condition, lifetimeOf, matchesRevision, noBytes, type TxnOp } from "#proto";
 import { executeOps, type OpOutcome, type ReadOutcome } from "#router/routing";
 import { Problem } from "../../api/problem.ts";
 import { authorise } from "../../auth/access.ts";
 import { readAttribution } from "../../request/attribution.ts";
 import { jsonOfBytes } from "../../request/byte-values.ts";
-import { matches, parseConditions, parseWriteConditions } from "../../request/conditions.ts";
+import { parseConditions, parseWriteConditions } from "../../request/conditions.ts";
 import { type KeyedRequest, readContentType, readFreshness, readKeyed } from "../../request/data-request.ts";
 import { readLeaseId } from "../../request/lease-id.ts";
 import { acceptsParts } from "../../request/switches.ts";
@@ -175,14 +175,14 @@ export class KeyHandlers {
       return;
     }
     const { revision, contentType, expiresMs, lease, value } = outcome.stored;
-    if (condition?.match !== undefined && !matches(condition.match, revision)) {
+    if (condition?.match !== undefined && !matchesRevision(condition.match, revision)) {
       exchange.fail(preconditionFailed(revision, head));
       return;
     }
     head += `ETag: "${revision}"\r\nCache-Control: no-cache\r\n`;
     if (expiresMs !== undefined) head += `Kvorum-Expires: ${new Date(expiresMs).toISOString()}\r\n`;
     if (lease !== undefined) head += `Kvorum-Lease: ${lease}\r\n`;
-    if (condition?.noneMatch !== undefined && matches(condition.noneMatch, revision)) {
+    if (condition?.noneMatch !== undefined && matchesRevision(condition.noneMatch, revision)) {
       exchange.respond(304, head, noBytes);
       return;
     }

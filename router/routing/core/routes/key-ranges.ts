@@ -5,6 +5,7 @@
 import {
   compareBytes,
   inRange,
+  isBefore,
   isInside,
   type KeyspaceDescriptor,
   keyAfter,
@@ -19,11 +20,6 @@ export const allKeys: KeyRange = { start: noBytes, end: noBytes };
 
 export function rangeOfKey(key: Uint8Array): KeyRange {
   return { start: key, end: keyAfter(key) };
-}
-
-/** Whether a key precedes the end of a range. */
-export function isBefore(key: Uint8Array, end: Uint8Array): boolean {
-  return end.length === 0 || compareBytes(key, end) < 0;
 }
 
 export function isEmptyRange({ start, end }: KeyRange): boolean {

@@ -5,6 +5,7 @@ import {
   equalBytes,
   hasFeature,
   hasWholeHistory,
+  isBefore,
   type KeyspaceDescriptor,
   keyAfter,
   type ListedVersion,
@@ -24,7 +25,6 @@ import {
   divideByShard,
   encodedRange,
   intersection,
-  isBefore,
   slotRange,
 } from "../../core/routes/key-ranges.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";

@@ -1,6 +1,6 @@
-import { compareBytes, noBytes, prefixEnd } from "#proto";
+import { compareBytes, isBefore, noBytes, prefixEnd } from "#proto";
 import type { Failure, ScannedItem, ScanOutcome } from "../../core/outcome.ts";
-import { isBefore, laterKey } from "../../core/routes/key-ranges.ts";
+import { laterKey } from "../../core/routes/key-ranges.ts";
 import type { ScanParams } from "./scan.ts";
 import { itemOverheadBytes, type PageSize } from "./scan-merge.ts";
 

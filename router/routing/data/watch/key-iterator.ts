@@ -1,5 +1,6 @@
 import {
   compareBytes,
+  isBefore,
   type KeyRange,
   type KeyspaceDescriptor,
   noBytes,
@@ -9,7 +10,7 @@ import {
   slotBoundary,
 } from "#proto";
 import { invariant } from "#runtime";
-import { boundaryAfter, isBefore, laterKey } from "../../core/routes/key-ranges.ts";
+import { boundaryAfter, laterKey } from "../../core/routes/key-ranges.ts";
 import type { PageParams } from "../scan/scan-merge.ts";
 import { inSlot, type Selection } from "./selection.ts";
 

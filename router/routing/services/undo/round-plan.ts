@@ -2,7 +2,7 @@
  * Decides what a pass does with the keys of one round, and what it has learned from them.
  * @module
  */
-import type { LeaseId } from "#proto";
+import { hasLease, type LeaseId } from "#proto";
 import type { Finished } from "./batches.ts";
 import type { Collections } from "./collections/collections.ts";
 import type { KeyChanges, KeyPlan } from "./key-plan.ts";
@@ -11,7 +11,7 @@ import { needsRecordSurvey, withLinkedKey } from "./position.ts";
 import type { Round } from "./reader.ts";
 import { Spans } from "./spans.ts";
 import type { UndoneKey, UndoPosition, UndoResult } from "./types.ts";
-import { type Group, hasLease } from "./writes.ts";
+import type { Group } from "./writes.ts";
 
 export class RoundPlan {
   /** Transactions can be reverted atomically only by a round that has all their keys. */

@@ -1,4 +1,13 @@
-import { emptyTxn, latin1Of, type Txn, type TxnOp, txnItems, txnOpsMax, txnShardsMax } from "#proto";
+import {
+  emptyTxn,
+  hasLease,
+  latin1Of,
+  type Txn,
+  type TxnOp,
+  txnItems,
+  txnOpsMax,
+  txnShardsMax,
+} from "#proto";
 import type { Failure, TxnOutcome } from "../../core/outcome.ts";
 import { all, type Procedure } from "../../core/procedure.ts";
 import type { RouteCache } from "../../core/routes/route-cache.ts";
@@ -81,10 +90,6 @@ export function fits({ cache, keyspace }: Omit<WriteAccess, "execute">, plans: G
     txnBytes(txn) <= groupBytesMax &&
     new Set(items.map(({ key }) => shardOf(cache, keyspace, key))).size <= txnShardsMax
   );
-}
-
-export function hasLease(op: TxnOp | undefined): boolean {
-  return op?.kind === "put" && op.lease !== undefined;
 }
 
 /** The plans' own operations come first, in their order. */
