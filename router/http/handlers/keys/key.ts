@@ -99,7 +99,7 @@ export class KeyHandlers {
     const { id, client } = readWriteIdentity(exchange, query);
     const sender = readAttribution(exchange);
     const attribution = purge === undefined ? sender : purge.attributionOf(sender);
-    const continuesPurge = purge !== undefined && acceptsParts(exchange);
+    const continuesPurge = op.kind === "delete" && acceptsParts(exchange);
     if (exchange.audit?.holds(() => this.#execute(exchange, request, op, purge))) return;
     const { isRebuild } = exchange;
     const intent = {
