@@ -23,7 +23,7 @@ export function sendRequest(
   // An import would load TLS for every command and, from Node 22, undici for `http.WebSocket`.
   const http = isSecure ? process.getBuiltinModule("https") : process.getBuiltinModule("http");
   return new Promise((resolve, reject) => {
-    signal.throwIfAborted();
+    if (signal.aborted) return reject(signal.reason);
     const options = { ...tls, agent: false, method, headers };
     const request = http.request(url, options, (stream) => resolve(new NodeResponse(stream)));
     const fail = (cause: Error): void => reject(new TypeError("fetch failed", { cause }));

@@ -13,6 +13,9 @@ export class WriteIds {
   readonly #seams: Pick<Seams, "wallMs" | "hex">;
   /** The servers' clock minus the local clock. */
   #offsetMs = 0;
+  /** The last `Date` header, which all responses of one second share. */
+  #date: string | null | undefined;
+  #dateMs = 0;
 
   constructor(seams: Pick<Seams, "wallMs" | "hex">) {
     this.#seams = seams;
@@ -29,8 +32,9 @@ export class WriteIds {
    * @param date - the `Date` header of a fresh response, accurate to one second
    */
   follow(date: string | null): void {
-    if (date === null) return;
-    const fromMs = Date.parse(date) - this.#seams.wallMs();
+    if (date !== this.#date) this.#dateMs = Date.parse(date ?? "");
+    this.#date = date;
+    const fromMs = this.#dateMs - this.#seams.wallMs();
     if (Number.isNaN(fromMs)) return;
     this.#offsetMs = Math.min(Math.max(this.#offsetMs, fromMs), fromMs + 1_000);
   }

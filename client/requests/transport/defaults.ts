@@ -2,7 +2,7 @@ import { toHex } from "../../base/hex.ts";
 import type { Fetch, Seams } from "../../base/seams.ts";
 import { readVariable } from "./environment.ts";
 import type { HttpFetch } from "./http.ts";
-import { soon } from "./platform.ts";
+import { soon, withAbortSignal } from "./platform.ts";
 
 /** The longest delay, 24.8 days. A timer with a longer delay would fire immediately. */
 const delayMsMax = 2 ** 31 - 1;
@@ -42,7 +42,7 @@ export function defaultWarn(message: string): void {
 
 /** The transport over a program's `fetch`. */
 export function overFetch(fetch: Fetch): HttpFetch {
-  return (url, init) => fetch(url, { ...init, headers: new Headers(init.headers) } as RequestInit);
+  return (url, init) => fetch(url, { ...withAbortSignal(init), headers: new Headers(init.headers) });
 }
 
 /** The transport over the global `fetch`, which a program may replace at any time. */

@@ -22,7 +22,7 @@ const fastPath =
  */
 export function dispatch(url: string, init: HttpInit): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
-    init.signal.throwIfAborted();
+    if (init.signal.aborted) return reject(init.signal.reason);
     const response = new DispatchedResponse(resolve, reject);
     init.signal.addEventListener("abort", () => void response.cancel());
     getGlobalDispatcher().dispatch(optionsOf(url, init, null), response);

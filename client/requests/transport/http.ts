@@ -2,13 +2,14 @@
  * The part of HTTP that the client uses. `fetch`, undici and the command's transport provide it.
  * @module
  */
+import type { Signal } from "./request-control.ts";
 
 export interface HttpInit {
   readonly method: string;
   /** The headers, by lower-case name. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | Uint8Array | null;
-  readonly signal: AbortSignal;
+  readonly signal: Signal;
 }
 
 export interface ChunkReader {

@@ -13,6 +13,8 @@ import {
   replyOf,
   withToken,
 } from "./http.ts";
+import { newControl } from "./platform.ts";
+import type { Control } from "./request-control.ts";
 
 /** A request with a longer target and body travels alone, because sharing would save little. */
 const sharedLengthMax = 16 * 1024;
@@ -93,7 +95,7 @@ class FrameReply implements Reply {
 
 /** One HTTP request. It is aborted once no attempt waits for it. */
 interface Flight {
-  readonly control: AbortController;
+  readonly control: Control;
   waiting: number;
   readonly scans: readonly Pending[];
   /** Lets later attempts be sent, if this request holds them back. */
@@ -219,7 +221,7 @@ export class Multiplexer {
   /** Sends the attempts in one HTTP request, and settles all of them. */
   async #fly(attempts: readonly Pending[], token: string | undefined): Promise<void> {
     const scans = attempts.filter(({ request }) => request.isScan);
-    const flight: Flight = { control: new AbortController(), waiting: attempts.length, scans };
+    const flight: Flight = { control: newControl(), waiting: attempts.length, scans };
     for (const pending of attempts) pending.flight = flight;
     const lone = attempts.length === 1 ? attempts[0] : undefined;
     this.#flights += 1;

@@ -10,3 +10,8 @@ export const soon: typeof platform.soon = undefined;
 export const ifUnsent: typeof platform.ifUnsent = () => undefined;
 
 export const schemeAdvice: typeof platform.schemeAdvice = () => undefined;
+
+export const newControl: typeof platform.newControl = () => new AbortController();
+
+/** Every signal in a browser comes from an `AbortController`. */
+export const withAbortSignal: typeof platform.withAbortSignal = (init) => init as RequestInit;

@@ -6,6 +6,8 @@
 
 import type { Seams } from "../../base/seams.ts";
 
+export { newControl, withAbortSignal } from "./request-control.ts";
+
 interface Globals {
   readonly process?: { getBuiltinModule?(name: string): unknown };
 }

@@ -95,7 +95,7 @@ class Channel {
     this.#handshakeTimer = setTimeout(() => this.retire(), handshakeMs).unref();
   }
 
-  send(head: string, signal: AbortSignal): Promise<HttpResponse | undefined> {
+  send(head: string, signal: HttpInit["signal"]): Promise<HttpResponse | undefined> {
     return new Promise((resolve, reject) => {
       const id = this.#nextId++;
       const response = new ChannelResponse(this, id, resolve, reject);
