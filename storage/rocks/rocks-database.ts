@@ -208,7 +208,6 @@ export class RocksDatabase {
    * each family, so a lost end could omit all but the chain's. Any such loss omits this link too (R116).
    */
   linkRecovery(): void {
-    this.chain.catchUp(this.latestSequence());
     this.write(() => {});
     this.#any.flushSync();
   }

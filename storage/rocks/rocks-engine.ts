@@ -144,7 +144,7 @@ export class RocksEngine implements Engine {
       done(stopped());
       return;
     }
-    const error = this.#writeNow(changes, options);
+    const error = this.#writeNow(changes);
     if (error !== undefined) {
       this.#callbacks.fail(stopped());
       done(error);
@@ -263,12 +263,10 @@ export class RocksEngine implements Engine {
     done(error);
   }
 
-  #writeNow(changes: OpBatch, { sync }: WriteOptions): StorageError | undefined {
-    const { db, stored, clock, logger } = this.#opened;
+  #writeNow(changes: OpBatch): StorageError | undefined {
+    const { stored, clock, logger } = this.#opened;
     const startMs = clock.nowMs();
     try {
-      // The sequence file receives this link's number, which older builds compare with RocksDB's (R7).
-      if (sync) db.chain.catchUp(db.latestSequence());
       this.#noteSizes(changes);
       stored.writeWith((transaction) => this.#fill(changes, transaction));
     } catch (error) {

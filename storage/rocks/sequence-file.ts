@@ -15,7 +15,7 @@ export interface RecoveredEnd {
 
 /**
  * Detects a truncated recovery (R7). RocksDB silently drops everything after a damaged WAL record, including
- * votes and acknowledged entries. The sequence number of the last synced write is saved in a file next to the
+ * votes and acknowledged entries. The number in the last synced write's link is saved in a file next to the
  * database. A recovery that ends below that number has lost acknowledged data.
  */
 export class SequenceFile {

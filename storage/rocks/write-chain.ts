@@ -25,8 +25,6 @@ export class WriteChain {
   readonly #column: RocksColumn;
   readonly #isWhole: boolean;
   #sequence: number;
-  /** The number of the next link. */
-  #next: number;
   #ingests: number;
 
   /** @throws StorageError `read_failed` */
@@ -37,13 +35,12 @@ export class WriteChain {
     const [origin, write, ingest] = keys;
     const hasLinks = write?.[0] === tags.write && ingest?.[0] === tags.ingest;
     this.#sequence = hasLinks ? numberIn(write) : 0;
-    this.#next = this.#sequence + 1;
     this.#ingests = hasLinks ? numberIn(ingest) : 0;
     const hasOneOfEach = hasLinks && origin?.[0] === tags.origin && keys.length === 3;
     this.#isWhole = keys.length === 0 || (hasOneOfEach && this.#ingests >= numberIn(rows[3] as Uint8Array));
   }
 
-  /** The number in the main thread's last link, or 0. It is at most that write's sequence number. */
+  /** The number in the main thread's last link, or 0. */
   get sequence(): number {
     return this.#sequence;
   }
@@ -57,11 +54,6 @@ export class WriteChain {
     if (!this.#isWhole) throw truncatedRecovery("RocksDB has lost writes that precede the ones it recovered");
   }
 
-  /** Raises the next link's number to that of its write, given RocksDB's latest sequence number. */
-  catchUp(latest: number): void {
-    this.#next = Math.max(this.#next, latest + 1);
-  }
-
   /** Adds the link of a write to its transaction. Call `noteWrite` after the commit. */
   stage(transaction: number): void {
     const { native } = this.#column;
@@ -69,12 +61,11 @@ export class WriteChain {
       native.putSync(Uint8Array.of(tags.origin), Uint8Array.of(), transaction);
       native.putSync(linkOf(tags.ingest, 0), Uint8Array.of(), transaction);
     } else native.removeSync(linkOf(tags.write, this.#sequence), transaction);
-    native.putSync(linkOf(tags.write, this.#next), linkOf(tags.ingest, this.#ingests), transaction);
+    native.putSync(linkOf(tags.write, this.#sequence + 1), linkOf(tags.ingest, this.#ingests), transaction);
   }
 
   noteWrite(): void {
-    this.#sequence = this.#next;
-    this.#next += 1;
+    this.#sequence += 1;
   }
 
   /** The ingesting thread has committed its writes up to the link with this number. */
