@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { keyAfter } from "#proto";
 import type { Batch, Engine, Range } from "#storage";
 
@@ -58,34 +59,13 @@ export function* allRows(
   }
 }
 
-/**
- * Hashes the keys and values of all rows of `ranges`, to compare replicas (R38). It uses two 32-bit words and
- * is not cryptographic.
- * @returns 16 hex digits
- */
+/** Hashes the keys and values of all rows of `ranges`, to compare replicas (R38). */
 export function hashRows(engine: Engine, ranges: readonly Range[]): string {
-  const words = { a: 0x811c9dc5, b: 0x9747b28c };
+  const hash = createHash("sha256");
   for (const range of ranges) {
-    for (const [row, value] of allRows(engine, range)) {
-      mixIn(words, row);
-      mixIn(words, value);
-    }
+    // The lengths separate adjacent fields.
+    for (const [row, value] of allRows(engine, range))
+      hash.update(`${row.length} ${value.length} `).update(row).update(value);
   }
-  return hex(words.a) + hex(words.b);
-}
-
-function mixIn(words: { a: number; b: number }, bytes: Uint8Array): void {
-  let { a, b } = words;
-  for (let i = 0; i < bytes.length; i++) {
-    const byte = bytes[i] as number;
-    a = Math.imul(a ^ byte, 0x01000193);
-    b = Math.imul(b + byte + 1, 0x85ebca6b) ^ (b >>> 15);
-  }
-  // Mixing in the length separates adjacent fields.
-  words.a = Math.imul(a ^ bytes.length, 0x01000193);
-  words.b = Math.imul(b ^ bytes.length, 0xc2b2ae35);
-}
-
-function hex(word: number): string {
-  return (word >>> 0).toString(16).padStart(8, "0");
+  return hash.digest("hex");
 }
