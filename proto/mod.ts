@@ -5,6 +5,7 @@
  */
 
 export { type ApiType, apiSchemas, type SchemaName } from "./api/schemas.ts";
+export { revertedResults, skippedResults, type UndoResult } from "./api/undo-schemas.ts";
 export { archiverMetrics } from "./archiver-metrics.ts";
 export {
   archiveAheadText,
@@ -26,6 +27,7 @@ export {
   latin1Of,
   noBytes,
   prefixEnd,
+  uintAt,
 } from "./codec/bytes.ts";
 export {
   decode,

@@ -9,6 +9,10 @@ import type { Partition } from "./keys/keys.ts";
 /** A JSON object whose fields are read by name. */
 export type Document = Readonly<Record<string, unknown>>;
 
+export function isDocument(value: unknown): value is Document {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
 export function asDocument(value: unknown): Document {
   return typeof value === "object" && value !== null ? { ...value } : {};
 }

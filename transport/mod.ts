@@ -19,7 +19,7 @@ export {
   identityExpiryMs,
   identityProblem,
 } from "./nats/certificates.ts";
-export { connectNats, NatsDialer } from "./nats/nats-wire.ts";
+export { NatsDialer } from "./nats/nats-wire.ts";
 export {
   findNatsServer,
   type NatsServer,

@@ -4,7 +4,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import { contentTypeBytesMax, keyBytesMax, parseDurationMs, ttlMsMax } from "#proto";
-import type { Document } from "#proto/responses";
+import { type Document, isDocument } from "#proto/responses";
 import { type Timers, wallMs } from "../base/environment.ts";
 
 /** The fields that a row may have. `revision` is informational: a written key always gets a new one. */
@@ -133,8 +133,4 @@ function expiresMsOf(value: unknown): number {
   if (Number.isNaN(ms))
     throw new InvalidRow('"expires" must be a time with its zone, such as "2030-01-31T12:00:00Z"');
   return ms;
-}
-
-function isDocument(value: unknown): value is Document {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

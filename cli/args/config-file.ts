@@ -1,6 +1,7 @@
+import { isDocument } from "#proto/responses";
 import { parseSavedJson, TextError } from "#runtime";
 import { decodeText } from "#runtime/text";
-import { type ConfigFile, isPlainObject, UsageError } from "./setting.ts";
+import { type ConfigFile, UsageError } from "./setting.ts";
 
 /**
  * Parses the file of `--config`.
@@ -10,7 +11,7 @@ export function parseConfigFile(path: string, bytes: Uint8Array): ConfigFile {
   try {
     const text = decodeText(path, bytes);
     const keys = parseSavedJson(path, text);
-    if (!isPlainObject(keys)) throw new UsageError(`${path}: expected a JSON object`);
+    if (!isDocument(keys)) throw new UsageError(`${path}: expected a JSON object`);
     return { path, keys, lines: linesOfKeys(text) };
   } catch (error) {
     throw error instanceof TextError ? new UsageError(error.message) : error;

@@ -5,6 +5,7 @@
  */
 import { parseAgoMs, parseTypedDurationMs } from "#client/shared";
 import type { HostPort } from "#node/config";
+import { isDocument } from "#proto/responses";
 import { parseDurationMs, parseTime } from "#proto/times";
 
 /** Where a setting's value came from. */
@@ -122,15 +123,11 @@ function fileTexts(setting: Setting<unknown>, value: unknown, name: string): rea
     throw new UsageError(`${name}: items must be strings, numbers or booleans`);
   };
   if (Array.isArray(value) && setting.repeats) return value.map(itemText);
-  if (isPlainObject(value) && setting.repeats)
+  if (isDocument(value) && setting.repeats)
     return Object.entries(value).map(([key, item]) => `${key}=${itemText(item)}`);
   if (typeof value === "string") return setting.repeats ? commaList(value) : [value];
   if (typeof value === "number" || typeof value === "boolean") return [String(value)];
   throw new UsageError(`${name}: expected ${setting.repeats ? "a list" : "a string, a number or a boolean"}`);
-}
-
-export function isPlainObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function parseNamed(setting: Setting<unknown>, given: Given): unknown {

@@ -1,3 +1,18 @@
+/** `unchanged`: the key already has the content that the undo would give it. */
+export const revertedResults = ["restored", "deleted", "unchanged"] as const;
+/** The schema `UndoneKey` explains them. */
+export const skippedResults = [
+  "changed",
+  "outside",
+  "linked",
+  "expired",
+  "lease",
+  "partial",
+  "index",
+  "duplicate",
+] as const;
+export type UndoResult = (typeof revertedResults)[number] | (typeof skippedResults)[number];
+
 /** The response of `POST /v1/undo`. */
 export const undoSchemas = {
   UndoneKey: {
@@ -10,19 +25,7 @@ export const undoSchemas = {
         description:
           "`restored` or `deleted`; `unchanged` if it already has its earlier content. Otherwise it is skipped: it was `changed` again, its transaction wrote `outside` the range or is `linked` to a skipped key or to a change that `type` excludes, its earlier value has `expired` or its `lease` has ended or is full, or it was changed while its transaction's other keys were reverted (`partial`). In a collection, an `index` is younger than the earlier value, or the change built or dropped one; or the earlier value would be a `duplicate` in a unique index",
         type: "string",
-        enum: [
-          "restored",
-          "deleted",
-          "unchanged",
-          "changed",
-          "outside",
-          "linked",
-          "expired",
-          "lease",
-          "partial",
-          "index",
-          "duplicate",
-        ],
+        enum: [...revertedResults, ...skippedResults] as readonly UndoResult[],
       },
       value: {
         $ref: "#/components/schemas/Bytes",

@@ -1,3 +1,5 @@
+import { uintAt } from "./bytes.ts";
+
 /**
  * Limits of values per message and keys per map. No valid message comes close, and decoding more would stall
  * the node (R40).
@@ -65,14 +67,10 @@ function widthOf(head: number, firstHead: number): number {
   return 1 << (head - firstHead);
 }
 
-/** The bytes of the length that follows the header at `at`, and of the payload that it announces. */
+/**
+ * The bytes of the length that follows the header at `at`, and of the payload that it announces. After a
+ * truncated length, the caller finds the next header missing.
+ */
 function prefixedBytesAt(bytes: Uint8Array, at: number, lengthBytes: number): number {
   return lengthBytes + uintAt(bytes, at + 1, lengthBytes);
-}
-
-/** A truncated number reads as if zeros followed. The caller then finds the next header missing. */
-function uintAt(bytes: Uint8Array, at: number, size: number): number {
-  let value = 0;
-  for (let i = 0; i < size; i++) value = value * 256 + (bytes[at + i] ?? 0);
-  return value;
 }

@@ -105,9 +105,7 @@ export type { StandbyApi } from "./services/standby/standby.ts";
 export type { Span } from "./services/undo/spans.ts";
 export {
   type KeySummary,
-  revertedResults,
   runEnds,
-  skippedResults,
   type UndoIntent,
   type UndoneKey,
   type UndoOutcome,

@@ -2,7 +2,7 @@
  * Finds the keys that divide a shard's bytes in given proportions.
  * @module
  */
-import { compareBytes } from "#proto";
+import { compareBytes, uintAt } from "#proto";
 import type { KeyRange } from "../store/owned-rows.ts";
 import type { KeySize, StoredRows } from "../store/stored-sizes.ts";
 
@@ -50,8 +50,8 @@ function keyAt(rows: StoredRows, shard: KeyRange, bytes: number, totalBytes: num
     if (first === undefined || last === undefined || compareBytes(first, last) === 0) break;
     let shared = 0;
     while (shared < first.length && first[shared] === last[shared]) shared += 1;
-    let low = numberAt(first, shared);
-    let high = numberAt(last, shared) + 1;
+    let low = uintAt(first, shared, searchedBytes);
+    let high = uintAt(last, shared, searchedBytes) + 1;
     while (high - low > 1 && !isNarrow()) {
       const middle = Math.floor((low + high) / 2);
       const key = keyOf(first, shared, middle);
@@ -78,14 +78,7 @@ function lastOfSeveral(rows: StoredRows, shard: KeyRange): Uint8Array | undefine
   return first !== undefined && last !== undefined && compareBytes(first, last) < 0 ? last : undefined;
 }
 
-/** The bytes of `key` from offset `at`, as a number with the same order. */
-function numberAt(key: Uint8Array, at: number): number {
-  let value = 0;
-  for (let i = 0; i < searchedBytes; i++) value = value * 256 + (key[at + i] ?? 0);
-  return value;
-}
-
-/** The lowest key that has the first `shared` bytes of `first`, and then `value` by `numberAt`. */
+/** The lowest key that has the first `shared` bytes of `first`, and then the bytes of `value`. */
 function keyOf(first: Uint8Array, shared: number, value: number): Uint8Array {
   const key = Buffer.alloc(shared + searchedBytes);
   key.set(first.subarray(0, shared), 0);

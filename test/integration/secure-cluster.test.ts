@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import Consul from "consul";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { silentLogger } from "#runtime";
-import { connectNats, type NatsServer, startNatsServer, type Wire } from "#transport";
+import { NatsDialer, type NatsServer, startNatsServer, type Wire } from "#transport";
 import { freePorts } from "#transport/testing/ports";
 import { type Reply, textOf } from "../support/client/http.ts";
 import { probeWithoutCredentials } from "../support/client/unauthenticated-nats.ts";
@@ -164,12 +164,12 @@ it("R123: a client with a restricted token discovers the nodes over TLS, and pro
 
 it("the holder of one node's certificate can neither read other nodes' messages nor impersonate them", async () => {
   const certificate = { certFile: pem("host-c"), keyFile: pem("host-c") };
-  const thief: Wire = await connectNats({
+  const thief: Wire = await new NatsDialer({
     servers: [`tls://127.0.0.1:${nats[0]?.port}`],
     name: "thief",
     logger: silentLogger,
     tls: { caFile, certificate },
-  });
+  }).connect();
   scope.defer(() => thief.close());
   const subjects: string[] = [];
   for (const subject of [">", "kvorum.>", "kvorum.prod.*.*", "kvorum.prod.1.*", "kvorum-bulk.prod.2.*"]) {

@@ -11,7 +11,7 @@ import { afterAll, afterEach, describe, expect, it, onTestFinished, vi } from "v
 import { type Logger, realClock, silentLogger } from "#runtime";
 import { freePorts } from "../testing/ports.ts";
 import { accessOptions, type NatsAccess } from "./access.ts";
-import { connectNats, type NatsOptions } from "./nats-wire.ts";
+import { NatsDialer, type NatsOptions } from "./nats-wire.ts";
 import { type NatsServer, startNatsServer } from "./server.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kvorum-nats-access-"));
@@ -46,7 +46,7 @@ async function connectError(
   const logger: Logger = { ...silentLogger, info: log, warn: log, error: log };
   const options: NatsOptions = { servers: [url(server.port)], name: "test", logger, ...access };
   try {
-    await (await connectNats(options)).close();
+    await (await new NatsDialer(options).connect()).close();
     return undefined;
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
@@ -123,7 +123,12 @@ it("reads a changed token at the next connect", async () => {
     configuration: "authorization { token: first }",
   });
   const login = { by: "token", file } as const;
-  const wire = await connectNats({ servers: [server.url], name: "test", logger: silentLogger, login });
+  const wire = await new NatsDialer({
+    servers: [server.url],
+    name: "test",
+    logger: silentLogger,
+    login,
+  }).connect();
   await server.kill();
   const configuration = join(storeDir, "nats-server.conf");
   writeFileSync(configuration, readFileSync(configuration, "utf8").replace("first", "second"));
@@ -148,13 +153,13 @@ describe("TLS", () => {
     const account = "accounts { A { users: [{ user: a, password: b }], limits: { max_payload: 65536 } } }";
     server = await startNatsServer({ port: await freePorts(1), configuration: `${encrypted}\n${account}` });
     const login = { by: "password", user: "a", file: fileOf("b") } as const;
-    const wire = await connectNats({
+    const wire = await new NatsDialer({
       servers: [server.url],
       name: "test",
       logger: silentLogger,
       login,
       tls: { caFile },
-    });
+    }).connect();
     const limits = [wire.maxPayloadBytes];
     wire.onStatus(() => limits.push(wire.maxPayloadBytes));
     await server.kill();
@@ -177,13 +182,13 @@ describe("TLS", () => {
     onTestFinished(() => void proxy.close());
     await once(proxy.listen(port, "127.0.0.1"), "listening");
     const open = (to: number, isHandshakeFirst: boolean, timeoutMs = 30_000) =>
-      connectNats({
+      new NatsDialer({
         servers: [`tls://127.0.0.1:${to}`],
         name: "test",
         logger: silentLogger,
         timeoutMs,
         tls: { caFile, isHandshakeFirst },
-      });
+      }).connect();
     await (await open(port, true)).close();
     await expect(open(port, false, 1)).rejects.toThrow("if it has handshake_first, pass --nats-tls-first");
     await expect(open(server.port, true)).rejects.toThrow("omit --nats-tls-first");

@@ -6,7 +6,7 @@ import { Mesh } from "../mesh/mesh.ts";
 import { transportConformance } from "../testing/conformance.ts";
 import { freePorts } from "../testing/ports.ts";
 import type { Wire } from "../wire.ts";
-import { connectNats, NatsDialer } from "./nats-wire.ts";
+import { NatsDialer } from "./nats-wire.ts";
 import { type NatsServer, startNatsServer } from "./server.ts";
 
 async function until(holds: () => boolean, what: string): Promise<void> {
@@ -25,7 +25,7 @@ transportConformance("NATS", async () => {
     until,
     async wire(host) {
       const options = { servers: [server.url], name: host, logger: silentLogger, timeoutMs: 10_000 };
-      const wire = await connectNats(options);
+      const wire = await new NatsDialer(options).connect();
       wires.push(wire);
       return wire;
     },
@@ -55,7 +55,7 @@ describe("NATS", () => {
     const servers = [`nats://127.0.0.1:${port}`];
     let tried = 0;
     const logger = { ...silentLogger, warn: () => void tried++ };
-    const connecting = connectNats({ servers, name: "early", logger });
+    const connecting = new NatsDialer({ servers, name: "early", logger }).connect();
     await until(() => tried > 0, "a first failure");
     await start(port);
     const wire = await connecting;
@@ -66,9 +66,9 @@ describe("NATS", () => {
   it("the first connect stops at its timeout or when aborted", async () => {
     const servers = [`nats://127.0.0.1:${await freePorts(1)}`];
     const options = { servers, name: "alone", logger: silentLogger };
-    await expect(connectNats({ ...options, timeoutMs: 150 })).rejects.toThrow("no connection");
+    await expect(new NatsDialer({ ...options, timeoutMs: 150 }).connect()).rejects.toThrow("no connection");
     const stop = new AbortController();
-    const connecting = connectNats({ ...options, signal: stop.signal });
+    const connecting = new NatsDialer({ ...options, signal: stop.signal }).connect();
     stop.abort();
     await expect(connecting).rejects.toThrow("no connection");
   });
@@ -77,7 +77,11 @@ describe("NATS", () => {
     const server = await start();
     const clock = realClock();
     const mesh = async (self: string): Promise<Mesh> => {
-      const wire = await connectNats({ servers: [server.url], name: self, logger: silentLogger });
+      const wire = await new NatsDialer({
+        servers: [server.url],
+        name: self,
+        logger: silentLogger,
+      }).connect();
       const identity = { clusterName: "test", clusterId: "c", self, boot: `b${self}` };
       const made = new Mesh({ ...identity, wire, clock, logger: silentLogger });
       ends.push(() => made.close());
@@ -109,7 +113,7 @@ describe("NATS", () => {
     const hung = await start();
     const port = await freePorts(1);
     const servers = [hung.url, `nats://127.0.0.1:${port}`];
-    const wire = await connectNats({ servers, name: "1", logger: silentLogger });
+    const wire = await new NatsDialer({ servers, name: "1", logger: silentLogger }).connect();
     ends.push(() => wire.close());
     await start(port);
     hung.signal("SIGSTOP");
@@ -120,7 +124,7 @@ describe("NATS", () => {
 
   it("R28: the server sends a message once, however many handlers its subject has", async () => {
     const server = await start();
-    const wire = await connectNats({ servers: [server.url], name: "1", logger: silentLogger });
+    const wire = await new NatsDialer({ servers: [server.url], name: "1", logger: silentLogger }).connect();
     ends.push(() => wire.close());
     const received: Uint8Array[] = [];
     const [unsubscribe] = [1, 2, 3].map(() => wire.subscribe("a.*", (_subject, data) => received.push(data)));
@@ -148,7 +152,7 @@ describe("NATS", () => {
 
   it("a handler that throws does not stop the reader", async () => {
     const server = await start();
-    const wire = await connectNats({ servers: [server.url], name: "1", logger: silentLogger });
+    const wire = await new NatsDialer({ servers: [server.url], name: "1", logger: silentLogger }).connect();
     ends.push(() => wire.close());
     const caught = caughtExceptions.transport;
     let seen = 0;
@@ -164,7 +168,7 @@ describe("NATS", () => {
 
   it("rejects an oversized publish, and every publish after close", async () => {
     const server = await start();
-    const wire = await connectNats({ servers: [server.url], name: "1", logger: silentLogger });
+    const wire = await new NatsDialer({ servers: [server.url], name: "1", logger: silentLogger }).connect();
     expect(wire.publish("a.b", new Uint8Array(wire.maxPayloadBytes + 1))).toBe(false);
     await wire.close();
     expect(wire.publish("a.b", new Uint8Array(1))).toBe(false);

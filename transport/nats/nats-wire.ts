@@ -36,15 +36,6 @@ const errorLogEveryMs = 1_000;
 /** A smaller `max_payload` would fragment packets excessively. */
 const maxPayloadBytesMin = 16 * 1024;
 
-/**
- * Opens a new NATS connection. The first connect is retried until it succeeds, is aborted, times out or fails
- * permanently. After that, the client reconnects automatically without limit.
- * @throws Error with a one-line reason
- */
-export async function connectNats(options: NatsOptions): Promise<ServerWire> {
-  return await new NatsDialer(options).connect();
-}
-
 /** Opens connections that share their last usable credentials. Each reconnects to any of the servers. */
 export class NatsDialer {
   readonly #options: NatsOptions;
@@ -58,7 +49,11 @@ export class NatsDialer {
     this.#client = connectionOptions(options);
   }
 
-  /** As `connectNats`, but tries `preferred` first. */
+  /**
+   * Opens a new connection, to `preferred` if that responds. The first connect is retried until it succeeds,
+   * is aborted, times out or fails permanently. After that, the client reconnects without limit.
+   * @throws Error with a one-line reason
+   */
   async connect(preferred?: string): Promise<ServerWire> {
     const wire = preferred === undefined ? undefined : await this.tryServer(preferred);
     return wire ?? (await connectToAny(this.#client, this.#options));

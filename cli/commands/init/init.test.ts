@@ -8,7 +8,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import { parseKeyFile } from "#backup";
 import { keyFileOf, newKey, oldKey } from "#backup/testing";
 import { silentLogger } from "#runtime";
-import { connectNats, startNatsServer } from "#transport";
+import { NatsDialer, startNatsServer } from "#transport";
 import { freePorts } from "#transport/testing/ports";
 import { startClosed } from "../../args/flags.ts";
 import { fileKey, resolve } from "../../args/setting.ts";
@@ -146,7 +146,7 @@ describe("a new cluster", () => {
     const server = await startNatsServer({ port: await freePorts(1), configuration });
     onTestFinished(() => server.stop());
     const connect = (folder: string) =>
-      connectNats({
+      new NatsDialer({
         servers: [`tls://127.0.0.1:${server.port}`],
         name: "test",
         logger: silentLogger,
@@ -155,7 +155,7 @@ describe("a new cluster", () => {
           caFile: join(dir, "ca.pem"),
           certificate: { certFile: join(folder, "cert.pem"), keyFile: join(folder, "key.pem") },
         },
-      });
+      }).connect();
     await (await connect(own)).close();
     await expect(connect(other)).rejects.toThrow("no connection to NATS");
   });

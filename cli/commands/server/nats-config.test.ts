@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { silentLogger } from "#runtime";
-import { connectNats, type NatsServer, startNatsServer, type Wire } from "#transport";
+import { NatsDialer, type NatsServer, startNatsServer, type Wire } from "#transport";
 import { freePorts } from "#transport/testing/ports";
 import { CliFixture } from "../../testing/fixture.ts";
 
@@ -55,13 +55,13 @@ async function startAll(printed: string): Promise<void> {
 /** @param at - selects both the server and the client certificate */
 async function connect(at: number): Promise<Wire> {
   const file = pem(`host-${"abc"[at]}`);
-  const wire = await connectNats({
+  const wire = await new NatsDialer({
     servers: [servers[at]?.url ?? ""],
     name: "test",
     logger: silentLogger,
     timeoutMs: 10_000,
     tls: { caFile, certificate: { certFile: file, keyFile: file } },
-  });
+  }).connect();
   wires.push(wire);
   return wire;
 }
@@ -101,7 +101,7 @@ it("a node's certificate is not enough to open a route", async () => {
   servers.push(own);
   const received: string[] = [];
   (await connect(0)).subscribe("kvorum.prod.1.*", (on) => void received.push(on));
-  const wire = await connectNats({ servers: [own.url], name: "thief", logger: silentLogger });
+  const wire = await new NatsDialer({ servers: [own.url], name: "thief", logger: silentLogger }).connect();
   wires.push(wire);
   await vi.waitFor(
     () => {
@@ -121,10 +121,12 @@ it("a client without the certificate of a listed host is rejected", async () => 
     logger: silentLogger,
     timeoutMs: 500,
   };
-  await expect(connectNats({ ...stranger, tls: { caFile } })).rejects.toThrow("no connection");
+  await expect(new NatsDialer({ ...stranger, tls: { caFile } }).connect()).rejects.toThrow("no connection");
   const file = pem("renewed");
   const certificate = { certFile: file, keyFile: file };
-  await expect(connectNats({ ...stranger, tls: { caFile, certificate } })).rejects.toThrow("no connection");
+  await expect(new NatsDialer({ ...stranger, tls: { caFile, certificate } }).connect()).rejects.toThrow(
+    "no connection",
+  );
 });
 
 it("writes IP addresses as routes and as subjects of certificates", async () => {
@@ -151,13 +153,13 @@ it("nats-server admits the certificate of an IPv6 host as its node", async () =>
   const server = await startNatsServer({ port: await freePorts(1), configuration });
   servers.push(server);
   const tls = { caFile, certificate: { certFile: file, keyFile: file } };
-  const wire = await connectNats({
+  const wire = await new NatsDialer({
     servers: [server.url],
     name: "six",
     logger: silentLogger,
     timeoutMs: 10_000,
     tls,
-  });
+  }).connect();
   wires.push(wire);
   const received = new Promise((resolve) => wire.subscribe("kvorum.six.1.*", resolve));
   wire.publish("kvorum.six.1.1", new Uint8Array(1));

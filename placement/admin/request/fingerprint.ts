@@ -1,13 +1,9 @@
+import { fnv1aText, fnvBasis } from "#runtime";
+
 /** Returns a short non-cryptographic hash of a value, independent of the order of its properties. */
 export function fingerprint(value: unknown): string {
   const text = stable(value);
-  return fnv1a(text, 0x811c9dc5) + fnv1a(text, 0x050c5d1f);
-}
-
-function fnv1a(text: string, seed: number): string {
-  let hash = seed;
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
-  return (hash >>> 0).toString(16).padStart(8, "0");
+  return [fnvBasis, 0x050c5d1f].map((basis) => fnv1aText(text, basis).toString(16).padStart(8, "0")).join("");
 }
 
 function stable(value: unknown): string {

@@ -1,13 +1,6 @@
 import { createHash } from "node:crypto";
-import { type ApiType, encode, type FieldReader } from "#proto";
-import {
-  type KeyRange,
-  revertedResults,
-  type Services,
-  skippedResults,
-  type UndoIntent,
-  type UndoneKey,
-} from "#router/routing";
+import { type ApiType, encode, type FieldReader, revertedResults, skippedResults } from "#proto";
+import type { KeyRange, Services, UndoIntent, UndoneKey } from "#router/routing";
 import { Problem } from "../../api/problem.ts";
 import { allows, allowsRange, authoriseRange } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";

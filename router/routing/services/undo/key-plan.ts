@@ -14,10 +14,11 @@ import {
   type StoredValue,
   type TxnCompare,
   type TxnOp,
+  type UndoResult,
 } from "#proto";
 import type { KeyRange } from "../../core/routes/route-map.ts";
 import { type Span, Spans } from "./spans.ts";
-import type { KeySummary, RunEnd, UndoneKey, UndoResult, UndoSelection } from "./types.ts";
+import type { KeySummary, RunEnd, UndoneKey, UndoSelection } from "./types.ts";
 
 /** A key with more transactions is also linked to those that committed between them. */
 const spansPerKeyMax = 32;

@@ -2,7 +2,7 @@
  * Decides what a pass does with the keys of one round, and what it has learned from them.
  * @module
  */
-import { hasLease, type LeaseId } from "#proto";
+import { hasLease, type LeaseId, type UndoResult } from "#proto";
 import type { Finished } from "./batches.ts";
 import type { Collections } from "./collections/collections.ts";
 import type { KeyChanges, KeyPlan } from "./key-plan.ts";
@@ -10,7 +10,7 @@ import { groupsOf, keptSpansMax, settle, survey } from "./linked.ts";
 import { needsRecordSurvey, withLinkedKey } from "./position.ts";
 import type { Round } from "./reader.ts";
 import { Spans } from "./spans.ts";
-import type { UndoneKey, UndoPosition, UndoResult } from "./types.ts";
+import type { UndoneKey, UndoPosition } from "./types.ts";
 import type { Group } from "./writes.ts";
 
 export class RoundPlan {

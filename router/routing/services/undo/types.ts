@@ -1,4 +1,4 @@
-import type { Attribution, Extent, SliceStart } from "#proto";
+import type { Attribution, Extent, SliceStart, UndoResult } from "#proto";
 import type { Failure } from "../../core/outcome.ts";
 import type { KeyRange } from "../../core/routes/route-map.ts";
 import type { Span } from "./spans.ts";
@@ -124,21 +124,6 @@ export interface UndoPosition {
   /** An earlier page has found a selected change. */
   readonly hasMatch: boolean;
 }
-
-/** `unchanged`: the key already has the content that the undo would give it. */
-export const revertedResults = ["restored", "deleted", "unchanged"] as const;
-/** The schema `UndoneKey` explains them. */
-export const skippedResults = [
-  "changed",
-  "outside",
-  "linked",
-  "expired",
-  "lease",
-  "partial",
-  "index",
-  "duplicate",
-] as const;
-export type UndoResult = (typeof revertedResults)[number] | (typeof skippedResults)[number];
 
 export interface UndoneKey {
   readonly key: Uint8Array;
