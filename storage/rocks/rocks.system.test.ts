@@ -74,7 +74,9 @@ describe("a truncated recovery (R7)", () => {
 
   it("is rejected by the sequence file of a release up to 0.8.0 too", async () => {
     const dir = await damaged();
-    const synced = Number.parseInt(readFileSync(join(dir, "sequence"), "latin1"), 10);
+    const whole = new RocksDatabase(join(root, "live", "rocksdb"), 2 ** 25);
+    const synced = whole.latestSequence();
+    whole.close();
     writeFileSync(join(dir, "sequence"), `${synced} ${synced}\n`);
     expect(() => openRocks(dir, { logger: silentLogger, clock: new VirtualClock() })).toThrow(truncated);
   });
