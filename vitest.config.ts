@@ -58,9 +58,6 @@ const setupFiles = [
 
 const tagsFilter = process.argv.find((flag) => flag.startsWith("--tags-filter="))?.split("=")[1];
 
-/** The files that `.ci/run` has already run under another version of Node, separated by commas. */
-const excluded = process.env["EXCLUDED_TESTS"]?.split(",") ?? [];
-
 const config: ViteUserConfigFnObject = ({ mode }) => ({
   test: {
     // By default vitest leaves one core idle, which is half of a two-core machine.
@@ -70,7 +67,7 @@ const config: ViteUserConfigFnObject = ({ mode }) => ({
       resolve: { alias },
       test: {
         name,
-        include: files.filter((file) => !excluded.includes(file)),
+        include: [...files],
         tags: [{ name: "slow", description: "npm run test:slow runs these tests, and npm test does not" }],
         setupFiles: setupFiles.map(pathOf),
         pool: "forks",

@@ -8,6 +8,7 @@ import { rateLimit } from "express-rate-limit";
 import type { SessionData } from "express-session";
 import session from "express-session";
 import Keyv from "keyv";
+import Keyv5 from "keyv-5";
 import { Kvorum } from "kvorum";
 import { KvorumRateLimitStore } from "kvorum/express-rate-limit";
 import { KvorumSessionStore } from "kvorum/express-session";
@@ -150,38 +151,28 @@ describe("R66: arguments", () => {
   });
 });
 
-describe("Keyv", () => {
-  it("keeps a value until its TTL ends", async () => {
-    const cache = new Keyv(new KeyvKvorum({ client: kv }));
+describe("Keyv 6", () => {
+  const cacheOf = (namespace?: string): Keyv => {
+    const cache = new Keyv(new KeyvKvorum({ client: kv }), namespace === undefined ? {} : { namespace });
+    return cache.on("error", (error) => expect.unreachable(String(error))) as Keyv;
+  };
 
-    await cache.set("greeting", { text: "hello" }, 60_000);
+  it("keeps a value until its TTL ends", async () => {
+    const cache = cacheOf();
+    await cache.set("greeting", { text: "hello" }, 600_000);
+    await cache.setMany([{ key: "other", value: 1, ttl: 600_000 }]);
     expect(await cache.get("greeting")).toEqual({ text: "hello" });
-    expect(await keysThere()).toEqual(["keyv/keyv:greeting"]);
-    await cluster.advance("61s");
+    expect(await keysThere()).toEqual(["keyv/greeting", "keyv/other"]);
+    await cluster.advance("601s");
     expect(await keysThere()).toEqual([]);
   });
 
-  it("clears its own namespace, and nothing else", async () => {
-    const [a, b] = ["a", "b"].map(
-      (namespace) => new Keyv({ store: new KeyvKvorum({ client: kv }), namespace }),
-    );
-    await Promise.all([a!.set("x", 1), b!.set("x", 2), kv.put("keyvault", 3)]);
-    await a!.clear();
-    expect(await keysThere()).toEqual(["keyv/b:x", "keyvault"]);
-  });
-
-  /** Keyv 6 needs Node 22. It reads `capabilities`, and sets the namespace of a store with `hasMany`. */
-  function underKeyv6(namespace?: string): KeyvKvorum {
-    const store = new KeyvKvorum({ client: kv });
-    expect(store.capabilities).toBeUndefined();
-    return Object.assign(store, "hasMany" in store && { namespace });
-  }
-
   it("R66: a cache reads, lists and clears no item of another namespace, whatever its colons", async () => {
-    const [none, users, admins] = [underKeyv6(), underKeyv6("users"), underKeyv6("users::admins")];
+    const [none, users, admins] = [cacheOf(), cacheOf("users"), cacheOf("users::admins")];
     await none.setMany(["plain", "page:1"].map((key) => ({ key, value: key })));
     await Promise.all([users.set("1", "one"), users.set("users::1", "another"), admins.set("1", "admin")]);
-    await kv.putMany(Object.entries({ "keyv/unmarked": "", "keyv/users::unmarked": "" }));
+    const unmarked = JSON.stringify({ value: "" });
+    await kv.putMany(Object.entries({ "keyv/unmarked": unmarked, "keyv/users::unmarked": unmarked }));
     expect([await none.get("users::1"), await users.hasMany(["admins::1", "1"])]).toEqual([
       undefined,
       [false, true],
@@ -200,8 +191,35 @@ describe("Keyv", () => {
     expect(await keysThere()).toEqual(["keyv/users::admins::1"]);
   });
 
+  it("reports for each key whether it was deleted", async () => {
+    const cache = cacheOf();
+    await cache.set("a", 1);
+    expect(await cache.deleteMany(["a", "absent"])).toEqual([true, false]);
+  });
+});
+
+describe("Keyv 5", () => {
+  it("keeps a value until its TTL ends", async () => {
+    const cache = new Keyv5(new KeyvKvorum({ client: kv }));
+
+    await cache.set("greeting", { text: "hello" }, 60_000);
+    expect(await cache.get("greeting")).toEqual({ text: "hello" });
+    expect(await keysThere()).toEqual(["keyv/keyv:greeting"]);
+    await cluster.advance("61s");
+    expect(await keysThere()).toEqual([]);
+  });
+
+  it("clears its own namespace, and nothing else", async () => {
+    const [a, b] = ["a", "b"].map(
+      (namespace) => new Keyv5({ store: new KeyvKvorum({ client: kv }), namespace }),
+    );
+    await Promise.all([a!.set("x", 1), b!.set("x", 2), kv.put("keyvault", 3)]);
+    await a!.clear();
+    expect(await keysThere()).toEqual(["keyv/b:x", "keyvault"]);
+  });
+
   it("handles more items than fit in one request", async () => {
-    const cache = new Keyv({ store: new KeyvKvorum({ client: kv }), useKeyPrefix: false });
+    const cache = new Keyv5({ store: new KeyvKvorum({ client: kv }), useKeyPrefix: false });
     const keys = Array.from({ length: 1_001 }, (_, i) => `${i}`);
     await cache.setMany(keys.map((key) => ({ key, value: key })));
     expect(await cache.get("1000")).toBe("1000");
@@ -209,20 +227,16 @@ describe("Keyv", () => {
     expect(await cache.deleteMany(["0", "1000"])).toBe(false);
   });
 
-  it("reports an absent key as not deleted, in the form that each major version expects", async () => {
+  it("reports an absent key as not deleted", async () => {
     const store = new KeyvKvorum({ client: kv });
-    const cache = new Keyv(store);
+    const cache = new Keyv5(store);
     await cache.set("a", 1);
     expect(await cache.deleteMany(["a", "absent"])).toBe(false);
     expect(await keysThere()).toEqual([]);
-    // Keyv 6 needs Node 22. This is what it does with a store that it adopts.
-    expect(store.capabilities).toBeUndefined();
-    await store.set("a", "1");
-    expect(await store.deleteMany(["a", "absent"])).toEqual([true, false]);
   });
 
   it("stores an item whose TTL is infinite or beyond the servers' limit, and drops one whose TTL is negative", async () => {
-    const cache = new Keyv(new KeyvKvorum({ client: kv }));
+    const cache = new Keyv5(new KeyvKvorum({ client: kv }));
     const ttls = { endless: Number.POSITIVE_INFINITY, long: Number.MAX_SAFE_INTEGER, over: -1 };
     await cache.setMany(["over", "many-over"].map((key) => ({ key, value: "old" })));
     for (const [key, ttl] of Object.entries(ttls)) expect(await cache.set(key, key, ttl)).toBe(true);
@@ -239,7 +253,7 @@ describe("Keyv", () => {
   });
 
   it("iterates over its items", async () => {
-    const cache = new Keyv(new KeyvKvorum({ client: kv }));
+    const cache = new Keyv5(new KeyvKvorum({ client: kv }));
     await cache.set("a", 1);
     const found: unknown[] = [];
     for await (const item of cache.iterator!(undefined)) found.push(item);

@@ -4,7 +4,6 @@
  * @module
  */
 import { EventEmitter } from "node:events";
-import type { KeyvStoreAdapter, StoredData } from "keyv";
 import { type Codec, type Entry, type Kvorum, op, type Value } from "#client";
 import { anyValue, contentTypeOf } from "#client/internal";
 import {
@@ -32,7 +31,7 @@ const parameter = "; namespace-length=";
  * Stores each item under `prefix` (default `keyv/`), the namespace, `:` (`::` for Keyv 6), and Keyv's key.
  * Both may contain `:`, and the namespace may be absent, so the content type records where it ends.
  */
-export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
+export class KeyvKvorum extends EventEmitter {
   /** The namespace, which Keyv sets. */
   namespace: string | undefined;
   /** Keyv 5 enables iteration only for the dialects that it knows by name. */
@@ -58,13 +57,13 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
     return undefined;
   }
 
-  async get<T>(key: string): Promise<StoredData<T> | undefined> {
-    return this.#valueOf(await this.#kv.get(this.#name(key))) as StoredData<T> | undefined;
+  async get<T>(key: string): Promise<T | undefined> {
+    return this.#valueOf(await this.#kv.get(this.#name(key))) as T | undefined;
   }
 
-  async getMany<T>(keys: string[]): Promise<StoredData<T | undefined>[]> {
+  async getMany<T>(keys: string[]): Promise<(T | undefined)[]> {
     const entries = await this.#kv.getMany(keys.map((key) => this.#name(key)));
-    return entries.map((entry) => this.#valueOf(entry) as StoredData<T | undefined>);
+    return entries.map((entry) => this.#valueOf(entry) as T | undefined);
   }
 
   async set(key: string, value: Value, ttl?: number): Promise<boolean> {

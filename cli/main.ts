@@ -1,4 +1,5 @@
-import { enableCompileCache } from "./compile-cache.ts";
+import { enableCompileCache } from "node:module";
+import { fileURLToPath } from "node:url";
 import { processIo } from "./process-io.ts";
 import { run } from "./run.ts";
 
@@ -13,7 +14,9 @@ process.stderr.on("error", () => {});
 
 if ("pnp" in process.versions) await (await import("./plug-n-play.ts")).completeFileHandles();
 
-enableCompileCache();
+// The cache is kept in the installation, and has no effect if that is read-only. In Node's default, the
+// shared temporary directory, another user could replace the cached code. `NODE_COMPILE_CACHE` takes precedence.
+enableCompileCache(fileURLToPath(new URL("../.compile-cache", import.meta.url)));
 const io = processIo();
 const code = await run({ argv: process.argv.slice(2), environment: process.env, io });
 await io.flushed();

@@ -1,6 +1,6 @@
 # Build from the root of a checkout:
 #   docker build -f deploy/Dockerfile -t kvorum .
-ARG NODE_VERSION=24
+ARG NODE_VERSION=26
 ARG NATS_VERSION=2.15.1
 
 FROM nats:${NATS_VERSION}-scratch AS nats

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { commandTag, encode, encodeCommand, type KvOperation, ProtocolError } from "#proto";
 import { decodeLegacyCommand, isLegacyCommand } from "./shard-command.ts";
@@ -56,8 +56,8 @@ it.each([
   expect(() => decodeLegacyCommand(bytes)).toThrow(ProtocolError);
 });
 
-it("random bytes throw nothing but ProtocolError", () => {
-  fc.assert(
+it("random bytes throw nothing but ProtocolError", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 90 }), (rest) => {
       try {
         decodeLegacyCommand(Uint8Array.of(0x99, 2, ...rest));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { formatTime, parseTime, timeMicrosMax } from "./times.ts";
 
@@ -50,9 +50,9 @@ it.each([
   expect(parseTime(text)).toContain(why);
 });
 
-it("reads back every time that it formats", () => {
+it("reads back every time that it formats", async () => {
   expect(formatTime(noon + 7)).toBe("2026-03-01T12:00:00.000007Z");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: timeMicrosMax }), (micros) => {
       expect(parseTime(formatTime(micros))).toBe(micros);
     }),

@@ -38,7 +38,7 @@ export function realClock(): Clock {
       return Math.floor(steadyMs * 1000) + wallDriftMicros(steadyMs);
     },
     after(delayMs, run) {
-      // A deadline may have passed. Node 24 prints a warning about a negative delay.
+      // A deadline may have passed. Node prints a warning about a negative delay.
       const timer = setTimeout(run, Math.max(0, delayMs));
       timer.unref();
       return () => clearTimeout(timer);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { cryptoRandom, type Random, seededRandom } from "./random.ts";
 
@@ -14,8 +14,8 @@ describe("a seeded random source", () => {
     expect(draws(seededRandom(1).fork("disk"), 4)).toEqual([713, 324, 121, 457]);
   });
 
-  it("repeats itself for the same seed, and differs for another", () => {
-    fc.assert(
+  it("repeats itself for the same seed, and differs for another", async () => {
+    await fc.assert(
       fc.property(fc.string(), (seed) => {
         const first = draws(seededRandom(seed), 20);
         expect(draws(seededRandom(seed), 20)).toEqual(first);
@@ -28,8 +28,8 @@ describe("a seeded random source", () => {
     expect(draws(seededRandom(42), 5)).toEqual(draws(seededRandom("42"), 5));
   });
 
-  it("forks streams that are independent of the parent's draws, and vice versa", () => {
-    fc.assert(
+  it("forks streams that are independent of the parent's draws, and vice versa", async () => {
+    await fc.assert(
       fc.property(fc.nat(20), fc.nat(20), (before, within) => {
         const parent = seededRandom("s");
         draws(parent, before);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseSavedJson } from "./saved-json.ts";
 import {
@@ -34,7 +34,7 @@ describe.each(Object.entries(encodings))("%s", (name, encode) => {
     const ending = fc.constantFrom("\n", "\r\n", "\r");
     const mark = fc.constantFrom("\ufeff", name === "UTF-8" ? "" : "\ufeff");
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         mark,
         ending,
         fc.boolean(),

@@ -1,9 +1,9 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { VirtualClock } from "./virtual-clock.ts";
 
-it("runs timers in time order, and simultaneous ones in the order they were set", () => {
-  fc.assert(
+it("runs timers in time order, and simultaneous ones in the order they were set", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(20), { maxLength: 60 }), (delays) => {
       const clock = new VirtualClock();
       const ran: { at: number; index: number }[] = [];
@@ -19,8 +19,8 @@ it("runs timers in time order, and simultaneous ones in the order they were set"
   );
 });
 
-it("runs no cancelled timer; cancelling twice or late does nothing", () => {
-  fc.assert(
+it("runs no cancelled timer; cancelling twice or late does nothing", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(20), fc.boolean()), { maxLength: 60 }), (timers) => {
       const clock = new VirtualClock();
       const ran: number[] = [];

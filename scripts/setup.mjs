@@ -15,7 +15,6 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "./setup/build.mjs";
 import { clientPackage } from "./setup/layout.mjs";
-import { correctLockFile } from "./setup/lock-file.mjs";
 import {
   checkNode,
   checkServerPlatform,
@@ -46,7 +45,6 @@ try {
     // What depends on the machine comes first, so that a failure precedes the long steps.
     if (mode === undefined) checkServerPlatform(librariesOf(root).map(({ platform }) => platform));
     if (mode === undefined || mode === "test") await installServer(root);
-    correctLockFile(root);
     installPackages(root);
     if (mode !== "packages" && !build(root))
       throw new SetupError("the build failed: see the compiler's errors above");

@@ -27,13 +27,6 @@ const reports = join(root, isSlow ? ".cache/test/slow" : ".cache/test");
 /** @type {Record<"compiler" | "heap", string[]>} */
 const v8Flags = JSON.parse(readFileSync(join(root, "sim/v8-flags.json"), "utf8"));
 
-/**
- * The Node that runs the stages without real I/O. Their results do not depend on its version, so
- * `.ci/run` names Node 24 for the slow ones, which needs less CPU time.
- */
-const simulatorNode = process.env["SIMULATOR_NODE"] ?? process.execPath;
-const inMemory = ["unit", "simulated"];
-
 /** At the lowest priority, a background stage would get almost no CPU time on a busy machine. */
 const backgroundNiceness = 5;
 
@@ -82,7 +75,7 @@ function vitest(...projects) {
   // The fast run builds nothing, so it tests the sources.
   const flags = ["--silent=passed-only", ...(isFast ? [] : ["--mode=built"]), ...reporterFlags(report)];
   const command = [
-    projects.every((project) => inMemory.includes(project)) ? simulatorNode : process.execPath,
+    process.execPath,
     "node_modules/vitest/vitest.mjs",
     "run",
     ...selection,
@@ -120,7 +113,7 @@ function typeCheck(name, folder) {
  * @returns {Stage}
  */
 function simulation(...seeds) {
-  const command = [simulatorNode, ...v8Flags.compiler, ...v8Flags.heap, "dist/sim/main.js", ...seeds];
+  const command = [process.execPath, ...v8Flags.compiler, ...v8Flags.heap, "dist/sim/main.js", ...seeds];
   return { name: "simulation", command, isBackground: true };
 }
 

@@ -19,3 +19,4 @@ export { initialRows, loadDescriptor, putDescriptor, routerSessionsRange } from 
 export { allVersionBytes } from "./store/stored-sizes.ts";
 export { readExpiryRow } from "./store/ttl-index.ts";
 export { decodeVersion } from "./store/versions.ts";
+export { WriteSet } from "./store/write-set.ts";

@@ -104,8 +104,7 @@ function* takeGroups(queue: string[][]): Generator<string> {
 }
 
 type WorkerResponse =
-  | Extract<WorkerMessage, { kind: "done" }>
-  | { readonly kind: "exited"; readonly why: string };
+  Extract<WorkerMessage, { kind: "done" }> | { readonly kind: "exited"; readonly why: string };
 
 /** Kills a worker whose run hangs inside one event. */
 function request(worker: ChildProcess, job: HuntRequest, hangsAfterMs: number): Promise<WorkerResponse> {

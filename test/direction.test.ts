@@ -48,6 +48,7 @@ const modules: Readonly<Record<string, Module>> = {
       "express-rate-limit",
       "express-session",
       "keyv",
+      "keyv-5",
       "kvorum",
       "unstorage",
     ],
@@ -82,7 +83,9 @@ const modules: Readonly<Record<string, Module>> = {
     imports: [...product, "client", "node", "backup", "sim"],
     packages: [
       "@opentelemetry/api",
-      "@opentelemetry/sdk-trace-node",
+      "@opentelemetry/context-async-hooks",
+      "@opentelemetry/core",
+      "@opentelemetry/sdk-trace",
       "ajv",
       "connect-redis",
       "consul",

@@ -1,14 +1,16 @@
 // @module-tag slow
 /** `kvorum/opentelemetry` with the real SDK and an instrumentation of undici (ADR 81). */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
-import { context, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
+import { context, propagation, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
+import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
+import { W3CTraceContextPropagator } from "@opentelemetry/core";
 import {
   AlwaysOffSampler,
   InMemorySpanExporter,
-  NodeTracerProvider,
   type ReadableSpan,
   SimpleSpanProcessor,
-} from "@opentelemetry/sdk-trace-node";
+  TracerProvider,
+} from "@opentelemetry/sdk-trace";
 import { type OpenTelemetryOptions, openTelemetry } from "kvorum/opentelemetry";
 import { startTestCluster, type TestCluster } from "kvorum/testing";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
@@ -27,9 +29,15 @@ import { SlowLog } from "#router/http";
 import { silentLogger } from "#runtime";
 
 const exporter = new InMemorySpanExporter();
-const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
-provider.register();
+const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] });
+register();
 beforeEach(() => exporter.reset());
+
+function register(): void {
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager());
+  propagation.setGlobalPropagator(new W3CTraceContextPropagator());
+  trace.setGlobalTracerProvider(provider);
+}
 
 const spans = (): ReadableSpan[] => [...exporter.getFinishedSpans()];
 const idOf = (span: ReadableSpan | undefined): string | undefined => span?.spanContext().spanId;
@@ -437,7 +445,7 @@ describe("in a test cluster", () => {
 
   it("uses a provider that it is given, and passes on the context of a span that is not sampled", async () => {
     const tracer = openTelemetry({
-      tracerProvider: new NodeTracerProvider({ sampler: new AlwaysOffSampler() }),
+      tracerProvider: new TracerProvider({ sampler: new AlwaysOffSampler() }),
     });
     const sent: (string | null)[] = [];
     const fetch: KvorumOptions["fetch"] = (_, { headers }) => {
@@ -463,7 +471,7 @@ describe("in a test cluster", () => {
     context.disable();
     onTestFinished(() => {
       trace.disable();
-      provider.register();
+      register();
     });
     const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
     const kv = client();

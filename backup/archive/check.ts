@@ -30,7 +30,7 @@ export interface Checked {
  * @throws StoreError
  */
 export async function checkArchive(first: Archive, onObject: () => void = () => {}): Promise<Checked> {
-  for (let archive = first; ; ) {
+  for (let archive = first; ;) {
     const checked = await checkOnce(archive, onObject);
     if (checked.damaged === 0) return checked;
     const later = new Archive(archive.store, archive.marker);

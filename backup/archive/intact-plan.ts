@@ -20,7 +20,7 @@ export async function readIntactPlan<Result>(
   read: (plan: Plan) => Promise<Result>,
 ): Promise<Result> {
   const avoided: DamageError[] = [];
-  for (let time = at; ; ) {
+  for (let time = at; ;) {
     let plan: Plan | undefined;
     try {
       plan = await archive.plan(time, only);

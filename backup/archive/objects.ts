@@ -166,7 +166,7 @@ export function unseal(
   if (documentOf(all.toString("utf8", end, end + 100))["sha256"] !== sha256)
     throw new DamageError(store, name, "does not match its checksum");
   const lines: string[] = [];
-  for (let start = 0; start < end; ) {
+  for (let start = 0; start < end;) {
     const next = all.indexOf(lineFeed, start);
     lines.push(all.toString("utf8", start, next));
     start = next + 1;

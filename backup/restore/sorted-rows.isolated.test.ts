@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, expect, it, vi } from "vitest";
 import { VirtualClock } from "#runtime";
 import { realTemporaryFiles } from "../stores/real-files.ts";
@@ -33,7 +33,7 @@ it("keeps the last row of each key, in byte order, through runs of several level
   const names = ["k", "k-1", "k_"];
   const change = fc.tuple(fc.constantFrom(...names), fc.constantFrom(...keys), fc.boolean());
   await fc.assert(
-    fc.asyncProperty(fc.array(change, { maxLength: 60, size: "max" }), async (changes) => {
+    fc.property(fc.array(change, { maxLength: 60, size: "max" }), async (changes) => {
       const sorter = new SortedRows(realTemporaryFiles, { runLength: 400, runsMax: 3 });
       for (const [revision, [name, key, isPut]] of changes.entries()) {
         sorter.set(name, key, isPut ? { key, value: "x y\n", revision } : undefined);

@@ -108,7 +108,7 @@ export class StoredRows {
   async get(rows: readonly Row[]): Promise<readonly (StoredRow | undefined)[]> {
     const found = rows.map((): StoredRow | undefined => undefined);
     const startMs = this.#pacing.clock.nowMs();
-    for (let tries = 0, open = [...rows.entries()]; open.length > 0; ) {
+    for (let tries = 0, open = [...rows.entries()]; open.length > 0;) {
       const results = await this.#getOnce(open.map(([, { key }]) => key));
       const failed: typeof open = [];
       let trouble: readonly [Document, JsonBytes] | undefined;

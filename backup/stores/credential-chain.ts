@@ -81,8 +81,6 @@ function mayFindLater(): boolean {
 }
 
 async function providerOf({ region, ca, log }: ChainOptions): Promise<Provider> {
-  // Each command on Node 20 would print a notice on later releases. docs/reference/platforms.md states it.
-  process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] ??= "true";
   const { defaultProvider } = await import("@aws-sdk/credential-provider-node");
   const ignore = (): void => {};
   const warn = (text: unknown): void => {

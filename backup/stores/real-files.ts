@@ -1,4 +1,4 @@
-import { createCipheriv, createDecipheriv, type Decipher, randomBytes } from "node:crypto";
+import { createCipheriv, createDecipheriv, type Decipheriv, randomBytes } from "node:crypto";
 import { createReadStream } from "node:fs";
 import {
   type FileHandle,
@@ -89,9 +89,9 @@ async function anonymousFile(): Promise<FileHandle> {
   }
 }
 
-async function* chunksOf(file: FileHandle, decipher: Decipher): AsyncIterable<Uint8Array> {
+async function* chunksOf(file: FileHandle, decipher: Decipheriv): AsyncIterable<Uint8Array> {
   const buffer = Buffer.allocUnsafe(chunkBytes);
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     const { bytesRead } = await file.read(buffer, 0, chunkBytes, position);
     if (bytesRead === 0) return;
     position += bytesRead;

@@ -63,7 +63,7 @@ async function measure(running: Generator, forMs: number): Promise<void> {
 function report(done: Generator, cpu: NodeJS.CpuUsage): void {
   const { latencies, ...count } = done.count();
   const result = { ...count, latencies: latencies.counts, cpuUs: cpu.user + cpu.system };
-  log({ kind: "measured", result }, () => process.disconnect());
+  log({ kind: "measured", result }, () => process.disconnect?.());
 }
 
 process.on("message", (message: ToLoad) => {

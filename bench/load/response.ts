@@ -48,7 +48,7 @@ export class ResponseReader {
 
   #chunked(bytes: Buffer, bodyAt: number): Progress {
     const parts: Buffer[] = [];
-    for (let at = bodyAt; ; ) {
+    for (let at = bodyAt; ;) {
       const lineEnd = bytes.indexOf("\r\n", at, "latin1");
       if (lineEnd < 0) return this.#wait(bytes);
       const size = Number.parseInt(bytes.toString("latin1", at, lineEnd), 16);

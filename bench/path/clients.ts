@@ -9,14 +9,7 @@ import type { Member, PathCluster } from "./cluster.ts";
  * in one transaction, whose keys no other one in flight has. `get-leader` reads under the leader's lease.
  */
 export type Operation =
-  | "put"
-  | "put-keyed"
-  | "put-session"
-  | "txn"
-  | "transfer"
-  | "get"
-  | "get-leader"
-  | "stale";
+  "put" | "put-keyed" | "put-session" | "txn" | "transfer" | "get" | "get-leader" | "stale";
 export const operations: readonly Operation[] = [
   "put",
   "get",

@@ -109,7 +109,7 @@ export class MapEngine implements Engine {
         const [part] = parts;
         if (part === undefined) return done("end");
         const rows: Uint8Array[] = [];
-        for (let bytes = 0; rows.length < 2 * limit && bytes < maxBytes; ) {
+        for (let bytes = 0; rows.length < 2 * limit && bytes < maxBytes;) {
           const row = part.found.shift();
           if (row === undefined) break;
           rows.push(row.key, row.value);

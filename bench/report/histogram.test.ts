@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Histogram } from "./histogram.ts";
 
@@ -13,8 +13,8 @@ describe("the histogram", () => {
     expect(new Histogram().quantileUs(0.5)).toBeNaN();
   });
 
-  it("is off by less than one part in 128, and never below the value", () => {
-    fc.assert(
+  it("is off by less than one part in 128, and never below the value", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 2 ** 31 - 1 }), (us) => {
         const histogram = new Histogram();
         histogram.record(us);
@@ -25,9 +25,9 @@ describe("the histogram", () => {
     );
   });
 
-  it("gives quantiles as sorting does, up to the buckets' width", () => {
+  it("gives quantiles as sorting does, up to the buckets' width", async () => {
     const share = fc.double({ min: 0, max: 1, noNaN: true });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 0, max: 1e7 }), { minLength: 1 }), share, (values, at) => {
         const histogram = new Histogram();
         for (const us of values) histogram.record(us);

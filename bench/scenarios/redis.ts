@@ -80,7 +80,7 @@ export async function measureRedis(
 /** redis-benchmark has no time limit, so short runs follow each other. */
 async function leadIn(target: RedisTarget, cell: Cell, options: RedisOptions): Promise<void> {
   const short = { ...options, requests: Math.ceil(options.requests / 10) };
-  for (const endMs = performance.now() + pruningLeadInMs; performance.now() < endMs; )
+  for (const endMs = performance.now() + pruningLeadInMs; performance.now() < endMs;)
     await measure(target, cell, short);
 }
 

@@ -20,7 +20,7 @@ export function sendRequest(
   onConnect?: () => void,
 ): Promise<NodeResponse> {
   const isSecure = url.startsWith("https:");
-  // An import would load TLS for every command and, from Node 22, undici for `http.WebSocket`.
+  // An import would load TLS for every command, and undici for `http.WebSocket`.
   const http = isSecure ? process.getBuiltinModule("https") : process.getBuiltinModule("http");
   return new Promise((resolve, reject) => {
     if (signal.aborted) return reject(signal.reason);

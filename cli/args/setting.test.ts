@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   addressSetting,
@@ -44,14 +44,14 @@ function sources({ flags = {}, environment = {}, file }: Given): Sources {
 const values = (given: Given) => resolve(settings, sources(given), known);
 
 describe("precedence: flag > environment > file > default", () => {
-  it("holds for every subset of the sources", () => {
+  it("holds for every subset of the sources", async () => {
     const all = { flags: { nodes: ["4"] }, environment: { KVORUM_NODES: "5" }, file: { nodes: 6 } };
     const order = [
       { kind: "flags", want: 4, source: "flag" },
       { kind: "environment", want: 5, source: "environment" },
       { kind: "file", want: 6, source: "file" },
     ] as const;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.subarray([...order]), (present) => {
         const given: Given = Object.fromEntries(present.map(({ kind }) => [kind, all[kind]]));
         const first = order.find((each) => present.includes(each));

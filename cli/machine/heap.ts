@@ -35,9 +35,9 @@ export function sizeHeapForStream(): void {
 }
 
 /**
- * V8 doubles a semi-space up to a limit that it derives from the host's memory: 16 MiB in Node 20, and 64 MiB
- * in Node 24. That limit is fixed when the process starts, so the growth is turned off instead, whenever
- * another doubling would exceed `bytesMax`. It is turned on again after V8 has shrunk an idle heap.
+ * V8 doubles a semi-space up to a limit that it derives from the host's memory. That limit is fixed when the
+ * process starts, so the growth is turned off instead, whenever another doubling would exceed `bytesMax`. It
+ * is turned on again after V8 has shrunk an idle heap.
  */
 function limitSemiSpace(bytesMax: number): void {
   let growthFactor: 1 | 2 = 2;

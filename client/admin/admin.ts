@@ -375,7 +375,7 @@ async function send(
     ...(body ? { body: stringify(body), once: method === "POST" && !repeatablePath.test(path) } : {}),
   };
   const items: unknown[] = [];
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const result = jsonOf<{ items?: unknown[]; cursor?: string }>(
       await caller.call({ ...request, query: { ...query, cursor } }, options),
     );

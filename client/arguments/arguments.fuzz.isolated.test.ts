@@ -1,7 +1,7 @@
 // @module-tag slow
 /** Calls every public function of the client with one wrong argument. */
 import { inspect } from "node:util";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { KvorumError } from "../base/errors.ts";
 import { type Kind, openSurfaces, Slot } from "../testing/surface.ts";
@@ -176,16 +176,12 @@ describe.each(Object.entries(surfaces))("R66: %s", (surface, { open, methods }) 
       withTypedArray: true,
       maxDepth: 2,
     });
-    const property = fc.asyncProperty(
-      fc.constantFrom(...places),
-      anything,
-      async ({ method, path }, value) => {
-        const { error, isSent } = await attempt(surface, method, path, value);
-        if (error === undefined) return;
-        expect(error).toBeInstanceOf(KvorumError);
-        expect(KvorumError.is(error, "forbidden")).toBe(isSent);
-      },
-    );
+    const property = fc.property(fc.constantFrom(...places), anything, async ({ method, path }, value) => {
+      const { error, isSent } = await attempt(surface, method, path, value);
+      if (error === undefined) return;
+      expect(error).toBeInstanceOf(KvorumError);
+      expect(KvorumError.is(error, "forbidden")).toBe(isSent);
+    });
     await fc.assert(property, { numRuns: Math.min(500, 20 * places.length) });
   });
 });

@@ -78,7 +78,7 @@ export class Handles {
       await Promise.allSettled(this.#calls);
       isFinished = true;
     });
-    for (let silentMs = 0; !isFinished && silentMs < releaseMsMax; ) {
+    for (let silentMs = 0; !isFinished && silentMs < releaseMsMax;) {
       const { successes } = client;
       await atMost(client.seams, checkMs, undefined, () => finished);
       silentMs = client.successes > successes || this.handlers.size > 0 ? 0 : silentMs + checkMs;

@@ -7,12 +7,7 @@ export type Key = string | Uint8Array;
 
 /** A JSON value. Fields that are undefined are omitted. */
 export type Json =
-  | null
-  | boolean
-  | number
-  | string
-  | readonly Json[]
-  | { readonly [name: string]: Json | undefined };
+  null | boolean | number | string | readonly Json[] | { readonly [name: string]: Json | undefined };
 
 /**
  * A string is stored as text, a `Uint8Array` as bytes, and anything else as JSON. Each is read back as the

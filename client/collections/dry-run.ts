@@ -25,7 +25,7 @@ export async function dryRun<T>(
   const definition = [...stored.filter((one) => one.name !== name), index];
   for (const one of definition) if (one.state !== "dropped") checkDeclared(own, one);
   const duplicates: Duplicate<unknown>[] = [];
-  for (let start = ""; ; ) {
+  for (let start = ""; ;) {
     const pass = new Pass(start, valuesMax);
     const invalid: KvorumError[] = [];
     let valid = 0;

@@ -166,7 +166,7 @@ export function scanIndex<T>(
       const prefix = prefixOf(index);
       const entries: Entry<T>[] = [];
       // Entries that do not count leave the page short, and each further round then reads twice as many.
-      for (let after = pageStart, examined = 0; ; ) {
+      for (let after = pageStart, examined = 0; ;) {
         const limit = Math.min(left + examined, pageMax - examined);
         const rest = after && (reverse ? { end: after } : { start: `${after}\0` });
         const bounds = boundsOf({ ...range, ...rest }, (key) => prefix + key);

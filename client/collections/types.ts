@@ -36,8 +36,7 @@ export interface MultiIndexOptions<T> {
 
 /** @inline */
 export type AnyIndexOptions<T> =
-  | (IndexOptions<T> & { readonly each?: undefined })
-  | (MultiIndexOptions<T> & { readonly by?: undefined });
+  (IndexOptions<T> & { readonly each?: undefined }) | (MultiIndexOptions<T> & { readonly by?: undefined });
 
 /** Indexes with one value for each record, by name. */
 export type Indexes<T> = { readonly [name: string]: IndexOptions<T> };

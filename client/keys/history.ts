@@ -27,7 +27,7 @@ export function listChanges<E>(
   };
   return listingOf(async function* () {
     const parts: ChangePart<Item>[] = [{}];
-    for (let left = options.limit ?? Number.POSITIVE_INFINITY; left > 0; ) {
+    for (let left = options.limit ?? Number.POSITIVE_INFINITY; left > 0;) {
       const items = await takeChanges(parts, Math.min(left, pageLimit), readPage);
       if (items.length === 0) return;
       const entries = (await Promise.all(items.map(read))).filter((entry) => entry !== null);
@@ -51,7 +51,7 @@ export async function finishPurge(
 ): Promise<void> {
   const call = (): Call => (options.timeout === undefined ? options : deadline.call());
   try {
-    for (let page = { cursor }; page.cursor !== null; ) {
+    for (let page = { cursor }; page.cursor !== null;) {
       const request = { method: "DELETE", path, query: { purge: true, cursor: page.cursor } } as const;
       page = await callPage<typeof page>(caller, request, options, call);
     }

@@ -305,7 +305,7 @@ export class TypedKeys<T> implements Keys<T> {
     const { caller } = this.#space;
     const path = this.#rangePath("count", range);
     let count = 0;
-    for (let cursor: string | undefined; ; ) {
+    for (let cursor: string | undefined; ;) {
       const request = { method: "GET", path, query: { ...freshness(options), cursor } } as const;
       const part = await callPage<{ count: number; cursor: string | null }>(caller, request, options);
       count += part.count;

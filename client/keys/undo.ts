@@ -32,14 +32,7 @@ export interface UndoOptions extends Call {
 
 /** Why an undo has left a key as it is. The guide to key history explains each. */
 export type SkipReason =
-  | "changed"
-  | "outside"
-  | "linked"
-  | "expired"
-  | "lease"
-  | "partial"
-  | "index"
-  | "duplicate";
+  "changed" | "outside" | "linked" | "expired" | "lease" | "partial" | "index" | "duplicate";
 
 /**
  * The result of `undo`, in numbers of keys. A record of a collection stands for its list and its index

@@ -52,7 +52,7 @@ export class Renewal {
   async #keep(ttlMs: number, startMs: number, renew: (call: Call) => Promise<unknown>): Promise<never> {
     const seams = this.#seams;
     const { signal } = this.#control;
-    for (let renewedMs = startMs; ; ) {
+    for (let renewedMs = startMs; ;) {
       this.#safeUntilMs = renewedMs + ttlMs - skewMs;
       await sleep(seams, renewedMs + ttlMs / 3 - seams.nowMs(), signal);
       renewedMs = seams.nowMs();

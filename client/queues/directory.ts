@@ -119,7 +119,7 @@ export class QueueDirectory {
   async names(limit: number, cursor = ""): Promise<DirectoryPage<string>> {
     const keys = this.#client.at(directoryPrefix(this.#prefix), bytes);
     const items: string[] = [];
-    for (let start = cursor; ; ) {
+    for (let start = cursor; ;) {
       const sample = await keys.scan({ start }, { keysOnly: true, limit: sampleKeys }).toArray();
       for (const { key } of sample) {
         const name = queueOf(key);

@@ -71,7 +71,7 @@ async function recover<T>(
   call: Call,
   prefix: string,
 ): Promise<void> {
-  for (let start = prefix; ; ) {
+  for (let start = prefix; ;) {
     const [first] = await partition.read({ prefix, start }, 1, call);
     if (first === undefined) return;
     const owner = first.key.split("/")[1];

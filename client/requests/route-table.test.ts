@@ -1,12 +1,12 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { slotOf as serverSlotOf } from "#proto";
 import { escapeKey } from "../values/bytes.ts";
 import { RouteTable, slotOf } from "./route-table.ts";
 
-it("the client computes the same slot as the server, for hash tags too", () => {
+it("the client computes the same slot as the server, for hash tags too", async () => {
   const byte = fc.oneof(fc.constantFrom(0x7b, 0x7d, 0x25, 0x75), fc.nat(255));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(byte), fc.constantFrom(1, 256, 65_536), (bytes, slots) => {
       const key = Uint8Array.from(bytes);
       expect(slotOf(unescape(escapeKey(key)), slots)).toBe(serverSlotOf(key, slots));

@@ -34,7 +34,7 @@ export class RouteTable {
       encoded = String.fromCharCode(slot >> 8, slot & 0xff);
     }
     let low = 0;
-    for (let high = this.#shards.length; low < high; ) {
+    for (let high = this.#shards.length; low < high;) {
       const middle = (low + high) >>> 1;
       if ((this.#shards[middle]?.start ?? "") <= encoded) low = middle + 1;
       else high = middle;

@@ -168,7 +168,7 @@ async function keepOpen(
   const timeout = Math.min(caller.timeoutMs({}), (2 * ttlMs) / 3);
   snapshotReadMs.set(id, -Infinity);
   try {
-    for (let waitMs = ttlMs / 3; ; ) {
+    for (let waitMs = ttlMs / 3; ;) {
       await sleep(weakly, waitMs, signal);
       const startMs = seams.nowMs();
       if (held && !held.deref() && startMs - (snapshotReadMs.get(id) ?? 0) > ttlMs) return;

@@ -96,7 +96,6 @@ export class OutsideWrites {
     } finally {
       this.#isRunning = false;
       running -= 1;
-      if (running === 0) disableStorage();
     }
   }
 }
@@ -118,14 +117,5 @@ export function guardWrites<T extends object>(
       return write.apply(this, args);
     }
     Object.assign(target, { [name]: guarded });
-  }
-}
-
-/** Before Node 24, an enabled storage slows every promise of the process. */
-function disableStorage(): void {
-  try {
-    storage?.disable();
-  } catch {
-    // Other runtimes may lack this experimental method. The storage then stays enabled, which is harmless.
   }
 }

@@ -40,7 +40,7 @@ export function textOf(key: Key): string {
   let text = utf8Of(key);
   if (text !== undefined) return text;
   text = "";
-  for (let at = 0; at < key.length; ) {
+  for (let at = 0; at < key.length;) {
     const byte = key[at] ?? 0;
     const length = byte < 0xc2 ? 1 : byte < 0xe0 ? 2 : byte < 0xf0 ? 3 : 4;
     const char = utf8Of(key.subarray(at, at + length));

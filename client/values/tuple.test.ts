@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseTuple, type TuplePart, tuple } from "./tuple.ts";
 
@@ -35,7 +35,7 @@ function compare([a, ...restA]: TuplePart[], [b, ...restB]: TuplePart[]): number
 describe("for any parts", () => {
   const run = { numRuns: 3_000 };
 
-  it("keys sort as their values do, and a key is a prefix exactly if its parts are", () => {
+  it("keys sort as their values do, and a key is a prefix exactly if its parts are", async () => {
     const property = fc.property(fc.array(part, { maxLength: 1 }), parts, parts, (common, restA, restB) => {
       const [a, b] = [
         [...common, ...restA],
@@ -47,12 +47,12 @@ describe("for any parts", () => {
         keyB.startsWith(keyA) === (compare(a, b.slice(0, a.length)) === 0)
       );
     });
-    expect(() => fc.assert(property, run)).not.toThrow();
+    await expect(fc.assert(property, run)).resolves.toBeUndefined();
   });
 
-  it("a key parses to its parts", () => {
+  it("a key parses to its parts", async () => {
     const property = fc.property(parts, (given) => compare(parseTuple(tuple(...given)), given) === 0);
-    expect(() => fc.assert(property, run)).not.toThrow();
+    await expect(fc.assert(property, run)).resolves.toBeUndefined();
   });
 });
 

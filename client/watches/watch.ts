@@ -176,7 +176,7 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
     const { caller, path } = this.#space;
     const { onCompacted, order } = this.#options;
     let { initial } = this.#options;
-    for (let hasConnected = false; ; ) {
+    for (let hasConnected = false; ;) {
       const request = {
         method: "GET",
         path: `${path}/watch?${this.#selector}`,

@@ -29,7 +29,7 @@ function interruptReshape(c: Cluster, survivors: readonly string[], random: Rand
     [...c.nodes.values()].some(({ shards }) =>
       [id, id + 1].some((group) => shards.machineOf(group)?.descriptor?.epoch.version === version),
     );
-  for (const endMs = c.clock.nowMs() + 60_000; !hasBegun() && c.clock.nowMs() < endMs; ) c.clock.step();
+  for (const endMs = c.clock.nowMs() + 60_000; !hasBegun() && c.clock.nowMs() < endMs;) c.clock.step();
   expect(hasBegun()).toBe(true);
   for (const name of survivors) {
     for (let steps = random.below(2 ** random.below(11)); steps > 0; steps--) c.clock.step();

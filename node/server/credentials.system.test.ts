@@ -1,4 +1,4 @@
-import { generateKeyPairSync } from "node:crypto";
+import { generateKeyPairSync, type KeyObject } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -71,7 +71,7 @@ it("reads PEM files in UTF-16, and rejects a list of authorities that has none",
 });
 
 const good = { cert: pem("certificate"), key: pem("key"), ca: pem("authority"), now: "2030-01-01" };
-const otherKey = ({ privateKey }: ReturnType<typeof generateKeyPairSync>): string =>
+const otherKey = ({ privateKey }: { privateKey: KeyObject }): string =>
   String(privateKey.export({ type: "pkcs8", format: "pem" }));
 
 function filesOf({ cert, key, ca }: typeof good, tokens = clean): Parameters<typeof reloadCredentials>[0] {

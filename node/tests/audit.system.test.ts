@@ -331,7 +331,7 @@ describe("the audit log (R84)", () => {
       const commands =
         "AUTH s3cret-wrong,AUTH s3cret-shop,FLUSHALL,AUTH s3cret-app,SELECT 1,SET a 1,FLUSHDB,PING";
       socket.write(`${commands.replaceAll(",", "\r\n")}\r\n`);
-      for (let replies = ""; !replies.includes("PONG"); )
+      for (let replies = ""; !replies.includes("PONG");)
         replies += await cluster.settled(once(socket, "data"));
     });
     const rejected = { type: "auth", by: "(unknown)", address: "127.0.0.1", code: "invalid_token", count: 1 };
@@ -359,7 +359,7 @@ describe("the audit log (R84)", () => {
     const all = await front.records();
     expect(JSON.stringify(all)).not.toMatch(/s3cret|the-value/);
     const paged: AuditRecord[] = [];
-    for (let cursor = ""; paged.length === 0 || cursor !== ""; ) {
+    for (let cursor = ""; paged.length === 0 || cursor !== "";) {
       const page = (await front.send(`GET /v1/admin/audit?limit=30${cursor}`)).json();
       paged.push(...page.items);
       cursor = page.cursor === null ? "" : `&cursor=${page.cursor}`;

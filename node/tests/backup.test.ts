@@ -43,7 +43,7 @@ describe("a shard dump", () => {
     let parts = 0;
     do {
       const { dump: view, end, revision } = c.open(start, c.node(`n${(parts % 3) + 1}`));
-      for (let isLast = false; !isLast; ) {
+      for (let isLast = false; !isLast;) {
         c.putAll(keys.slice(0, 200), "meanwhile");
         const page = c.page(view);
         if (page.kind === "gone") throw new Error(page.detail);

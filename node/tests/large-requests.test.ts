@@ -119,7 +119,7 @@ it("a short range is deleted by name, and a long one in slices, page after page"
   const spy = vi.spyOn(router, "deleteRange");
   spy.mockImplementation((intent, done) => deleteRange({ ...intent, sliceKeys: 32 }, done));
   let deleted = 0;
-  for (let cursor: string | null = ""; cursor !== null; ) {
+  for (let cursor: string | null = ""; cursor !== null;) {
     const page = await remove(`prefix=many/&timeout=100ms${cursor && `&cursor=${cursor}`}`);
     [deleted, cursor] = [deleted + page.deleted, page.cursor];
   }

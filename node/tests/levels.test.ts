@@ -53,7 +53,7 @@ describe.each(["range", "hash"] as const)("a level of a %s keyspace", (partition
 
   it.each([false, true])("continues at the cursor after each item: reverse %s", async (reverse) => {
     const names: string[] = [];
-    for (let cursor: string | null | undefined; cursor !== null; ) {
+    for (let cursor: string | null | undefined; cursor !== null;) {
       const level: Level<unknown> = kv.scan({}, { delimiter, reverse, cursor, limit: 1 });
       names.push(...(await namesOf(level)));
       cursor = (await cluster.settled(level.pages()[Symbol.asyncIterator]().next())).value.cursor;

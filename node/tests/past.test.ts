@@ -51,7 +51,7 @@ class Cluster extends TxnCluster {
 
   stateAt(at: number, reverse = false): string[] {
     const found: string[] = [];
-    for (let range = everything; ; ) {
+    for (let range = everything; ;) {
       const page = this.page(at, range, reverse);
       if (page.kind === "failed") throw new Error(page.detail);
       found.push(...page.items.map(({ key, stored }) => `${latin1Of(key)}=${latin1Of(stored.value)}`));

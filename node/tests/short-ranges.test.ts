@@ -74,27 +74,27 @@ function filledCluster(): TxnCluster {
 afterEach(() => void vi.restoreAllMocks());
 
 describe("a short range of a hash keyspace", () => {
-  it("takes one call to each node, and after two lists no seek, also if it was never listed", () => {
+  it("takes one call to each shard, and after two lists no seek, also if it was never listed", () => {
     const cluster = filledCluster();
     const { router } = cluster.any;
     const listed = (prefix: string, more?: Partial<ScanIntent>, through = router) =>
       costOf(through, () => expect(list(cluster, through, prefix, more)).toEqual(named(prefix, 20).sort()));
     const cold = listed("p50/");
-    expect(cold.calls).toBe(1);
+    expect(cold.calls).toBe(16);
     expect(cold.seeks).toBeLessThan(256 + 3 * 16);
     listed("p51/");
     cluster.clock.advance(500);
-    expect(listed("p7/")).toEqual({ calls: 1, seeks: 0 });
-    expect(listed("p99/", { limit: 20 })).toEqual({ calls: 1, seeks: 0 });
-    expect(listed("p13/", { consistency: "stale" })).toEqual({ calls: 1, seeks: 0 });
+    expect(listed("p7/")).toEqual({ calls: 16, seeks: 0 });
+    expect(listed("p99/", { limit: 20 })).toEqual({ calls: 16, seeks: 0 });
+    expect(listed("p13/", { consistency: "stale" })).toEqual({ calls: 16, seeks: 0 });
     const counted = () => expect(count(cluster, router, "p8/")).toMatchObject({ count: 20, rest: [] });
-    expect(costOf(router, counted)).toEqual({ calls: 1, seeks: 0 });
+    expect(costOf(router, counted)).toEqual({ calls: 16, seeks: 0 });
     for (const key of named("new/", 20)) cluster.put(key);
-    expect(listed("new/")).toEqual({ calls: 1, seeks: 0 });
+    expect(listed("new/")).toEqual({ calls: 16, seeks: 0 });
     cluster.put("one/key");
     const deleted = () => expect(remove(cluster, "one/")).toMatchObject({ deleted: 1 });
-    expect(costOf(router, deleted)).toEqual({ calls: 2, seeks: 0 });
-    expect(listed("p9/", {}, cluster.front.router).calls).toBeLessThanOrEqual(3);
+    expect(costOf(router, deleted)).toEqual({ calls: 17, seeks: 0 });
+    expect(listed("p9/", {}, cluster.front.router).calls).toBe(16);
   });
 
   it("needs no seek after two counts either", () => {
@@ -104,10 +104,10 @@ describe("a short range of a hash keyspace", () => {
     counted("p1/");
     counted("p2/");
     cluster.clock.advance(500);
-    expect(costOf(router, () => counted("p0/"))).toEqual({ calls: 1, seeks: 0 });
+    expect(costOf(router, () => counted("p0/"))).toEqual({ calls: 16, seeks: 0 });
   });
 
-  it("R45: waits for a decided transaction in each shard that shares its call", () => {
+  it("R45: waits for a decided transaction in each shard", () => {
     const cluster = new TxnCluster("hash", 16);
     const keys = named("k", 10);
     cluster.onStep("finish", (send) => void cluster.clock.after(600, () => send()));

@@ -61,7 +61,7 @@ class Cluster extends RecoverableCluster {
     const common = { keyspace: "default", consistency: "linearizable", snapshot, timeoutMs } as const;
     const shape = { limit: 10, maxBytes: 2 ** 20, reverse: false, keysOnly: false };
     const values: string[] = [];
-    for (let start: Uint8Array | undefined = noBytes; start !== undefined; ) {
+    for (let start: Uint8Array | undefined = noBytes; start !== undefined;) {
       const range = { start, end: noBytes };
       const page: ScanOutcome = this.wait("a page", (done) =>
         through.router.scan({ ...common, ...shape, range }, done),
@@ -166,7 +166,7 @@ describe("a snapshot over all shards", () => {
     expect(c.valuesAt(id, c.node(to))).toEqual(keys.map(() => "old"));
     expect(c.getAt(id, "created")).toMatchObject({ kind: "absent" });
     const values: string[] = [];
-    for (let start: Uint8Array = Uint8Array.of(0); start.length > 0; ) {
+    for (let start: Uint8Array = Uint8Array.of(0); start.length > 0;) {
       const intent = { keyspace: "default", start, snapshot: id, timeoutMs };
       const part: DumpOutcome = c.wait("a part", (done) => c.any.router.dump(intent, done));
       if (part.kind === "failed") throw new Error(part.detail);

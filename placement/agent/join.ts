@@ -179,8 +179,7 @@ export function requestToJoin(
 }
 
 export type ReleaseOutcome =
-  | Extract<JoinReply, { kind: "released" }>
-  | Exclude<JoinOutcome, { kind: "joined" }>;
+  Extract<JoinReply, { kind: "released" }> | Exclude<JoinOutcome, { kind: "joined" }>;
 
 /** Requests to delete a damaged store, until the placement leader decides or `timeoutMs` passes (R105). */
 export function requestRelease(

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { loadOf } from "../model/load.ts";
 import type { Model } from "../model/model.ts";
@@ -78,11 +78,11 @@ describe("automatic splits", () => {
     expect(steps).toEqual(want.map((ways) => ({ kind: "suggest", by: "load", ways })));
   });
 
-  it("never split a shard that an automatic merge has produced", () => {
+  it("never split a shard that an automatic merge has produced", async () => {
     const spec = fc.record({ rate: fc.nat(120), bytes: fc.nat(1_200_000) });
     const merging = { settings: { ...settings, merge_enabled: true } };
     let merges = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(spec, { minLength: 4, maxLength: 30 }), (specs) => {
         const shards = specs.map((load, i) => ({ id: i + 1, on: [1, 2, 3], ...load }));
         const model = modelOf(3, shards, merging);

@@ -1,5 +1,5 @@
 // @module-tag slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   compareRouteVersions,
@@ -75,7 +75,7 @@ function setLeader({ shards }: Model, id: GroupId, nodeId: number | undefined): 
   Object.assign(shards.get(id)!, { leader: nodeId && { nodeId } });
 }
 
-it("R28: a subscriber catches up in limited deltas, while routes change and deltas are lost", () => {
+it("R28: a subscriber catches up in limited deltas, while routes change and deltas are lost", async () => {
   const step = fc.record({ every: fc.integer({ min: 1, max: 40 }), isLost: fc.boolean() });
   const property = fc.property(fc.array(step), (steps) => {
     const model = modelWith(300, 4_096);
@@ -99,7 +99,7 @@ it("R28: a subscriber catches up in limited deltas, while routes change and delt
     for (let page = 0; page < 5; page++) report(false);
     expect([local.errors(model), remote.errors(model), remote.version]).toEqual([[], [], local.version]);
   });
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });
 
 it("a new leader sends only the changes of a large table, and encodes them once for all subscribers", () => {

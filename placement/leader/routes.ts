@@ -178,7 +178,7 @@ export class RoutePublisher {
 
   *#distribute(metadata: Metadata): Steps {
     const { sink, clock, term } = this.#options;
-    for (let sequence = 0; sequence < this.#log.sequence; ) {
+    for (let sequence = 0; sequence < this.#log.sequence;) {
       const delta = this.#deltaAfter(sink.version(), metadata);
       sink.take(delta);
       // A cache that has a later term's table takes nothing.

@@ -13,10 +13,7 @@ import { cpuOf } from "./overloads.ts";
 
 /** The moves that placement starts by itself, and so retries after a failure. */
 export type BackgroundMove =
-  | "balancedReplica"
-  | "decommissionedReplica"
-  | "repairedReplica"
-  | "lastResortReplica";
+  "balancedReplica" | "decommissionedReplica" | "repairedReplica" | "lastResortReplica";
 
 /** The rows of `exclusions`. */
 export type Work =

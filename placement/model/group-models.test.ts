@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import type { NodeId, ReplicaReport } from "#proto";
 import { clusterView, keyspaceView, nodeView } from "../admin/views/views.ts";
@@ -82,7 +82,7 @@ const changes: Record<string, (f: Fixture, spec: ShardSpec, node: NodeId) => unk
   build: (f) => f.model(),
 };
 
-it("R32, R34: the incremental model and its summary equal those of a visit of every shard", () => {
+it("R32, R34: the incremental model and its summary equal those of a visit of every shard", async () => {
   const on = fc.constantFrom([1, 2, 3], [2, 1, 3], [4, 5, 6], [1, 2, 4]);
   const spec = fc.record({ id: fc.integer({ min: 1, max: 9 }), on, bytes: fc.nat(1e7), rate: fc.nat(9) });
   const step = fc.tuple(fc.constantFrom(...Object.keys(changes)), spec, fc.constantFrom(...nodeIds));
@@ -108,7 +108,7 @@ it("R32, R34: the incremental model and its summary equal those of a visit of ev
     const partial = buildLayout(model, { background: true, select: () => selectOn(model, [3]) });
     expect(totalsOf(partial)).toEqual(totalsOf(buildLayout(plain, { background: true })));
   });
-  fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: 40 });
 });
 
 it("R13: a large model is built in parts, rebuilds only what changes, and is planned from a sample", {

@@ -1,8 +1,8 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { PagedMap } from "./paged-map.ts";
 
-it("a paged map and its copies behave like independent maps", () => {
+it("a paged map and its copies behave like independent maps", async () => {
   const step = fc.tuple(
     fc.constantFrom("set", "delete", "copy"),
     fc.constantFrom(1, 2, 63, 64, 999),
@@ -21,5 +21,5 @@ it("a paged map and its copies behave like independent maps", () => {
       expect(paged.sorted()).toEqual([...plain].sort(([a], [b]) => a - b).map(([, value]) => value));
     }
   });
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "#runtime";
 import { complete } from "../model/steps.ts";
@@ -58,13 +58,13 @@ function scattered(nodes: number, shards: number): Placements {
 }
 
 describe("new shards", () => {
-  it("give a node fewer than twice as many peers as replicas, with replicas and leaders within one", () => {
+  it("give a node fewer than twice as many peers as replicas, with replicas and leaders within one", async () => {
     const sizes = [
       fc.integer({ min: 5, max: 50 }),
       fc.integer({ min: 1, max: 150 }),
       fc.constantFrom(3, 5),
     ] as const;
-    fc.assert(
+    await fc.assert(
       fc.property(...sizes, (count, shards, replicas) => {
         const nodes = nodesOf(count);
         const placed = spread(nodes, shards, replicas);
@@ -152,9 +152,9 @@ describe("regrouping", () => {
     }
   });
 
-  it("R60: no step of any plan puts two replicas on one host", () => {
+  it("R60: no step of any plan puts two replicas on one host", async () => {
     const hosts = fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 3, maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(hosts, fc.nat(6), fc.nat(), (sizes, joining, pick) => {
         const hostOf = sizes.flatMap((size, host) => range(size).map(() => host));
         const old = hostOf.length;

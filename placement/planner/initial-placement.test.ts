@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { spreadShards } from "./initial-placement.ts";
 import { type Leadership, leaderMoves } from "./leader-moves.ts";
@@ -16,8 +16,8 @@ function spreadOf(nodes: readonly number[], values: readonly number[]): number {
 }
 
 describe("initial placement", () => {
-  it("uses distinct nodes, and balances replica and leader counts to within one", () => {
-    fc.assert(
+  it("uses distinct nodes, and balances replica and leader counts to within one", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 9 }),
         fc.integer({ min: 1, max: 60 }),
@@ -94,8 +94,8 @@ function after(leaderships: readonly Leadership[], moves: ReturnType<typeof lead
 }
 
 describe("moving leaders", () => {
-  it("converges, and transfers only to candidates", () => {
-    fc.assert(
+  it("converges, and transfers only to candidates", async () => {
+    await fc.assert(
       fc.property(cluster, ({ ids, leaderships }) => {
         const moves = leaderMoves(ids, leaderships, Number.POSITIVE_INFINITY);
         for (const { group, from, to } of moves) {
@@ -108,8 +108,8 @@ describe("moving leaders", () => {
     );
   });
 
-  it("balances to within one if every group is on every node", () => {
-    fc.assert(
+  it("balances to within one if every group is on every node", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 2, max: 6 }), fc.array(fc.nat()), (nodes, leaders) => {
         const ids = Array.from({ length: nodes }, (_, i) => i + 1);
         const leaderships = leaders.map((n, group): Leadership => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { complete } from "../model/steps.ts";
 import { Layout, type LayoutNode, type LayoutShard, type ReplicaMove } from "./layout.ts";
@@ -96,8 +96,8 @@ describe("plans over random clusters", () => {
   it.each([
     { name: "background, a few moves at a time", tolerance: backgroundTolerance, limit: 3 },
     { name: "all at once", tolerance: 0, limit: Number.POSITIVE_INFINITY },
-  ])("converge and never add conflicts: $name", ({ tolerance, limit }) => {
-    fc.assert(
+  ])("converge and never add conflicts: $name", async ({ tolerance, limit }) => {
+    await fc.assert(
       fc.property(cluster, (start) => {
         let now = start;
         let rounds = 0;
@@ -119,8 +119,8 @@ describe("plans over random clusters", () => {
     );
   });
 
-  it("evacuation empties the node or lists the stuck shards", () => {
-    fc.assert(
+  it("evacuation empties the node or lists the stuck shards", async () => {
+    await fc.assert(
       fc.property(cluster, fc.integer({ min: 1, max: 8 }), (start, gone) => {
         const nodes = start.nodes.map((n) => (n.id === gone ? { ...n, acceptsReplicas: false } : n));
         const { moves, stuck } = evacuate(new Layout(nodes, start.shards), new Set([gone]));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { Layout } from "./layout.ts";
 import { lowest } from "./rank.ts";
@@ -17,7 +17,7 @@ const shard = fc.record({
   receiver: fc.option(fc.constantFrom(...ids), { nil: undefined }),
 });
 
-it("the shortcuts in the choice of a target agree with a ranking of every node", () => {
+it("the shortcuts in the choice of a target agree with a ranking of every node", async () => {
   const nodes = fc.array(node, { minLength: ids.length, maxLength: ids.length });
   const property = fc.property(nodes, fc.array(shard, { minLength: 4 }), (nodeSpecs, shardSpecs) => {
     const layout = new Layout(
@@ -45,5 +45,5 @@ it("the shortcuts in the choice of a target agree with a ranking of every node",
       }
     }
   });
-  fc.assert(property, { numRuns: 50 });
+  await fc.assert(property, { numRuns: 50 });
 });

@@ -40,8 +40,7 @@ export interface ScrubLeader extends CheckLeader, VerifierLeader {
 
 /** The scrubber checks the groups that are due, unless an operator has requested a run. */
 type Mode =
-  | { readonly kind: "background" }
-  | { readonly kind: "run"; readonly id: number; readonly sinceMs: number };
+  { readonly kind: "background" } | { readonly kind: "run"; readonly id: number; readonly sinceMs: number };
 
 const background: Mode = { kind: "background" };
 

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ByteReader, ByteWriter, ProtocolError } from "../mod.ts";
 
@@ -11,8 +11,8 @@ const part = fc.oneof(
 );
 
 describe("ByteWriter", () => {
-  it("writes consecutive bodies that ByteReader reads, without overwriting earlier ones", () => {
-    fc.assert(
+  it("writes consecutive bodies that ByteReader reads, without overwriting earlier ones", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.array(part, { maxLength: 12 }), { maxLength: 12 }), (bodies) => {
         const writer = new ByteWriter();
         const taken = bodies.map((parts, i) => {

@@ -1,5 +1,5 @@
 // @module-tag slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decode, encode, FieldReader, ProtocolError } from "./msgpack.ts";
 import { isSafeToDecode } from "./msgpack-limits.ts";
@@ -81,17 +81,17 @@ describe("a FieldReader accepts only the requested type", () => {
 });
 
 describe("MessagePack", () => {
-  it("round-trips integers, strings, bytes and lists", () => {
+  it("round-trips integers, strings, bytes and lists", async () => {
     const leaf = fc.oneof(fc.maxSafeInteger(), fc.string(), fc.uint8Array(), fc.boolean(), fc.constant(null));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.oneof(leaf, fc.array(leaf))), (v) => {
         expect(decode(encode(v))).toEqual(v);
       }),
     );
   });
 
-  it("random bytes are a value or a ProtocolError", () => {
-    fc.assert(
+  it("random bytes are a value or a ProtocolError", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         try {
           decode(bytes);
@@ -133,8 +133,8 @@ describe("MessagePack", () => {
     expect(decode(encode(all))).toEqual(all);
   });
 
-  it("accepts random values", () => {
-    fc.assert(
+  it("accepts random values", async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         expect(isSafeToDecode(encode(value))).toBe(true);
       }),

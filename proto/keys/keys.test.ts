@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { compareBytes, concatBytes, prefixEnd } from "../codec/bytes.ts";
 import {
@@ -24,8 +24,8 @@ const anyKey = fc.array(byte, { maxLength: 6 }).map((bytes) => Uint8Array.from(b
 const sign = (a: Uint8Array, b: Uint8Array): number => Math.sign(compareBytes(a, b));
 
 describe("encoded keys", () => {
-  it("of a range keyspace sort as the keys do, also as rows", () => {
-    fc.assert(
+  it("of a range keyspace sort as the keys do, also as rows", async () => {
+    await fc.assert(
       fc.property(key, key, (a, b) => {
         const rows = [a, b].map((k) => dataKey(7, encodeKey(k, "range", 0))) as [Uint8Array, Uint8Array];
         expect(sign(...rows)).toBe(sign(a, b));
@@ -33,8 +33,8 @@ describe("encoded keys", () => {
     );
   });
 
-  it("of a hash keyspace sort by slot, then key, and lie between their slot's boundaries", () => {
-    fc.assert(
+  it("of a hash keyspace sort by slot, then key, and lie between their slot's boundaries", async () => {
+    await fc.assert(
       fc.property(key, key, (a, b) => {
         const encoded = [a, b].map((k) => encodeKey(k, "hash", 256)) as [Uint8Array, Uint8Array];
         const bySlot = Math.sign(slotOf(a, 256) - slotOf(b, 256));
@@ -46,18 +46,21 @@ describe("encoded keys", () => {
     );
   });
 
-  it.each(["hash", "range"] as const)("of a %s keyspace give the key back, from the row too", (partition) => {
-    fc.assert(
-      fc.property(key, (k) => {
-        const encoded = encodeKey(k, partition, 1024);
-        expect(compareBytes(decodeKey(encoded, partition), k)).toBe(0);
-        expect(compareBytes(encodedKeyOf(dataKey(2 ** 32 - 1, encoded)), encoded)).toBe(0);
-      }),
-    );
-  });
+  it.each(["hash", "range"] as const)(
+    "of a %s keyspace give the key back, from the row too",
+    async (partition) => {
+      await fc.assert(
+        fc.property(key, (k) => {
+          const encoded = encodeKey(k, partition, 1024);
+          expect(compareBytes(decodeKey(encoded, partition), k)).toBe(0);
+          expect(compareBytes(encodedKeyOf(dataKey(2 ** 32 - 1, encoded)), encoded)).toBe(0);
+        }),
+      );
+    },
+  );
 
-  it("of different keyspaces never mix", () => {
-    fc.assert(
+  it("of different keyspaces never mix", async () => {
+    await fc.assert(
       fc.property(key, key, (a, b) => {
         expect(sign(dataKey(1, a), dataKey(256, b))).toBe(-1);
       }),
@@ -68,8 +71,8 @@ describe("encoded keys", () => {
 describe("escaped keys", () => {
   const pair = [anyKey, anyKey, anyKey, anyKey] as const;
 
-  it("sort as the keys do, whatever follows them (R23)", () => {
-    fc.assert(
+  it("sort as the keys do, whatever follows them (R23)", async () => {
+    await fc.assert(
       fc.property(...pair, (a, b, afterA, afterB) => {
         if (compareBytes(a, b) === 0) return;
         expect(sign(concatBytes(escapeKey(a), afterA), concatBytes(escapeKey(b), afterB))).toBe(sign(a, b));
@@ -78,8 +81,8 @@ describe("escaped keys", () => {
     );
   });
 
-  it("are never a prefix of each other", () => {
-    fc.assert(
+  it("are never a prefix of each other", async () => {
+    await fc.assert(
       fc.property(anyKey, anyKey, (a, b) => {
         if (compareBytes(a, b) === 0) return;
         const [short, long] = [escapeKey(a), escapeKey(b)].sort((x, y) => x.length - y.length);
@@ -88,8 +91,8 @@ describe("escaped keys", () => {
     );
   });
 
-  it("decode to the key and its escaped length", () => {
-    fc.assert(
+  it("decode to the key and its escaped length", async () => {
+    await fc.assert(
       fc.property(anyKey, anyKey, (k, after) => {
         const escaped = escapeKey(k);
         const back = unescapeKey(concatBytes(escaped, after));
@@ -170,8 +173,8 @@ describe("slots", () => {
 describe("the slot that keys in a range share", () => {
   const text = fc.stringMatching(/^[{}ab]{0,6}$/).map((t) => new Uint8Array(Buffer.from(t)));
 
-  it("is the slot of every key in the range, or undefined", () => {
-    fc.assert(
+  it("is the slot of every key in the range, or undefined", async () => {
+    await fc.assert(
       fc.property(text, text, text, (prefix, from, rest) => {
         const start = concatBytes(prefix, from);
         const end = prefixEnd(prefix) ?? new Uint8Array(0);
@@ -200,8 +203,8 @@ describe("the slot that keys in a range share", () => {
 describe("ranges", () => {
   const bound = fc.nat({ max: 6 }).map((n) => (n === 0 ? new Uint8Array() : Uint8Array.of(n)));
 
-  it("overlap exactly when they share a key", () => {
-    fc.assert(
+  it("overlap exactly when they share a key", async () => {
+    await fc.assert(
       fc.property(bound, bound, bound, bound, (aStart, aEnd, bStart, bEnd) => {
         const candidates = [0, 1, 2, 3, 4, 5, 6, 7].map((n) => Uint8Array.of(n));
         const isEmpty = (start: Uint8Array, end: Uint8Array) =>
@@ -214,8 +217,8 @@ describe("ranges", () => {
     );
   });
 
-  it("of a prefix end right after its last key", () => {
-    fc.assert(
+  it("of a prefix end right after its last key", async () => {
+    await fc.assert(
       fc.property(key, anyKey, key, (prefix, rest, other) => {
         const end = prefixEnd(prefix) ?? new Uint8Array();
         expect(inRange(concatBytes(prefix, rest), prefix, end)).toBe(true);

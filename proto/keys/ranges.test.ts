@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { slotBoundary } from "./keys.ts";
 import {
@@ -36,8 +36,8 @@ function splitAt(keys: readonly number[]): readonly ShardDescriptor[] {
 }
 
 describe("a split and a merge", () => {
-  it("cover the parent's range on the parent's nodes, with one newer epoch version (R6)", () => {
-    fc.assert(
+  it("cover the parent's range on the parent's nodes, with one newer epoch version (R6)", async () => {
+    await fc.assert(
       fc.property(cuts, (keys) => {
         const parts = splitAt(keys);
         expect(parts[0]?.start).toEqual(parent.start);
@@ -55,8 +55,8 @@ describe("a split and a merge", () => {
     );
   });
 
-  it("of adjacent parts, in either order, restores the whole range with a newer version than both", () => {
-    fc.assert(
+  it("of adjacent parts, in either order, restores the whole range with a newer version than both", async () => {
+    await fc.assert(
       fc.property(cuts, fc.nat(), (keys, pick) => {
         let left = [...splitAt(keys)];
         while (left.length > 1) {

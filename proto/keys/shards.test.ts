@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { evenBoundaries } from "./keys.ts";
 import { groupOfRow, groupRow, metaTags } from "./meta-rows.ts";
@@ -10,8 +10,8 @@ const epoch: fc.Arbitrary<Epoch> = fc.record({
 });
 
 describe("epochs", () => {
-  it("of two different ones exactly one is newer, by version first (R32)", () => {
-    fc.assert(
+  it("of two different ones exactly one is newer, by version first (R32)", async () => {
+    await fc.assert(
       fc.property(epoch, epoch, (a, b) => {
         const same = a.version === b.version && a.confVersion === b.confVersion;
         expect(Number(isNewerEpoch(a, b)) + Number(isNewerEpoch(b, a))).toBe(same ? 0 : 1);
@@ -20,8 +20,8 @@ describe("epochs", () => {
     );
   });
 
-  it("the order is transitive", () => {
-    fc.assert(
+  it("the order is transitive", async () => {
+    await fc.assert(
       fc.property(epoch, epoch, epoch, (a, b, c) => {
         if (isNewerEpoch(a, b) && isNewerEpoch(b, c)) expect(isNewerEpoch(a, c)).toBe(true);
       }),
@@ -59,8 +59,8 @@ describe("the shards of a keyspace tile it", () => {
 });
 
 describe("rows of meta", () => {
-  it("name their group", () => {
-    fc.assert(
+  it("name their group", async () => {
+    await fc.assert(
       fc.property(fc.maxSafeNat(), (group) => {
         expect(groupOfRow(groupRow(0x10, group))).toBe(group);
       }),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encode, ProtocolError } from "../codec/msgpack.ts";
 import {
@@ -87,8 +87,8 @@ describe("the bytes of a command", () => {
     expect(encodeCommand(decodeCommand(Buffer.from(sample.fixed, "hex")))).toEqual(encodeCommand(whole));
   });
 
-  it("a command round-trips, and the field accessors agree", () => {
-    fc.assert(
+  it("a command round-trips, and the field accessors agree", async () => {
+    await fc.assert(
       fc.property(command, (c) => {
         const bytes = new Uint8Array(encodeCommand(c));
         expect(decodeCommand(bytes)).toEqual(c);
@@ -164,16 +164,16 @@ describe("a command that apply could not handle is rejected (R12)", () => {
     }
   };
 
-  it("random bytes throw nothing but ProtocolError", () => {
+  it("random bytes throw nothing but ProtocolError", async () => {
     const head = fc.constantFrom([1, 0, 1, 0, 1], [1, 1, 1, 0, 1], [2, 1, 3, 0, 1], [0x99, 2], []);
     const random = fc
       .tuple(head, fc.uint8Array({ maxLength: 90 }))
       .map((parts) => Buffer.from(parts.flatMap((p) => [...p])));
-    fc.assert(fc.property(random, readsOrRefuses), { numRuns: 2000 });
+    await fc.assert(fc.property(random, readsOrRefuses), { numRuns: 2000 });
   });
 
-  it("a command with one changed byte throws only ProtocolError, or re-encodes to the same bytes", () => {
-    fc.assert(
+  it("a command with one changed byte throws only ProtocolError, or re-encodes to the same bytes", async () => {
+    await fc.assert(
       fc.property(command, natural, fc.nat({ max: 255 }), (c, position, byte) => {
         const bytes = encodeCommand(c);
         bytes[position % bytes.length] = byte;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { encode, ProtocolError } from "../codec/msgpack.ts";
 import {
@@ -153,8 +153,8 @@ it.each([
   ["é", false],
 ])("%j as an idempotency key: %s", (id, fine) => expect(isIdempotencyKey(id)).toBe(fine));
 
-it("a transaction round-trips, with encoded keys", () => {
-  fc.assert(
+it("a transaction round-trips, with encoded keys", async () => {
+  await fc.assert(
     fc.property(txn, (made) => {
       expect(decodeTxn(encodeTxn(made, same))).toEqual(made);
       const slotted = decodeTxn(encodeTxn(made, (k) => Uint8Array.of(0, 7, ...k)));
@@ -163,8 +163,8 @@ it("a transaction round-trips, with encoded keys", () => {
   );
 });
 
-it("R12: a command that passes validation can be decoded; any other throws only ProtocolError", () => {
-  fc.assert(
+it("R12: a command that passes validation can be decoded; any other throws only ProtocolError", async () => {
+  await fc.assert(
     fc.property(txn, fc.nat(), fc.nat({ max: 255 }), (made, place, byte) => {
       const broken = encodeCommand(commandOf(encodeTxn(made, same), txnKeys(made)[0]!)).slice();
       expect(() => decodeWrite(broken)).not.toThrow();

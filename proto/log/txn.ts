@@ -126,8 +126,7 @@ export interface TouchOp extends Pick<PutOp, "key" | "condition" | "isExtended">
  * wall-clock time in ms since 1970 (`until`). An expiry that has already passed deletes the key.
  */
 export type Lifetime =
-  | { readonly kind: "endless" | "kept" }
-  | { readonly kind: "for" | "until"; readonly ms: number };
+  { readonly kind: "endless" | "kept" } | { readonly kind: "for" | "until"; readonly ms: number };
 
 /** The lifetime of a key with this TTL, if it has one. */
 export function lifetimeOf(ttlMs: number | undefined): Lifetime | undefined {

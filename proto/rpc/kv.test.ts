@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ByteWriter } from "../codec/byte-writer.ts";
 import { encode, ProtocolError } from "../codec/msgpack.ts";
@@ -139,13 +139,15 @@ describe("arbitrary bytes", () => {
     }
   };
 
-  it("throw nothing but ProtocolError", () => {
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), expectProtocolErrorAtMost), { numRuns: 1000 });
+  it("throw nothing but ProtocolError", async () => {
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), expectProtocolErrorAtMost), {
+      numRuns: 1000,
+    });
   });
 
-  it("throw only ProtocolError as values in an array", () => {
+  it("throw only ProtocolError as values in an array", async () => {
     const value = fc.anything({ withBigInt: false, withNullPrototype: true, maxDepth: 3 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(value, { maxLength: 12 }), (values) => {
         let data: Uint8Array;
         try {
@@ -158,8 +160,8 @@ describe("arbitrary bytes", () => {
     );
   });
 
-  it("throw only ProtocolError when one byte of a valid message changes", () => {
-    fc.assert(
+  it("throw only ProtocolError when one byte of a valid message changes", async () => {
+    await fc.assert(
       fc.property(readRequest, natural, fc.nat({ max: 255 }), (request, position, byte) => {
         const data = written(request, appendReadRequest).subarray(3);
         data[position % data.length] = byte;

@@ -1,16 +1,16 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { ProtocolError } from "../codec/msgpack.ts";
 import { matchesFilter, prefixFilterFields, prefixFilterOf, readPrefixFilter } from "./prefix-filter.ts";
 
-it("R27: matches every key that has one of its prefixes, also after it was sent", () => {
+it("R27: matches every key that has one of its prefixes, also after it was sent", async () => {
   const bytes = fc.uint8Array({ maxLength: 80, size: "max" });
   const property = fc.property(fc.array(bytes), bytes, fc.constantFrom(0, 2), (prefixes, rest, offset) => {
     const filter = readPrefixFilter(prefixFilterFields(prefixFilterOf(prefixes, offset)));
     const keys = prefixes.map((prefix) => Buffer.concat([Buffer.alloc(offset, 7), prefix, rest]));
     return keys.every((key) => matchesFilter(filter, key));
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 it("matches few other keys, even if they differ only in a counter", () => {

@@ -261,7 +261,7 @@ export function readScanResponse(message: Uint8Array, start: number, end: number
 /** Reads by offsets, because creating a view is most of a row's cost. */
 function readRows(bytes: Uint8Array): ScannedRow[] {
   const rows: ScannedRow[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const keyAt = at + rowHeadBytes;
     if (keyAt > bytes.length) throw new ProtocolError("scan page: truncated");
     const rowAt = keyAt + readU16(bytes, at);

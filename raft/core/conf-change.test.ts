@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   ConfChangeError,
@@ -111,8 +111,8 @@ function expected(start: ConfState, changes: readonly MemberChange[]): ConfState
 }
 
 describe("joint and simple steps", () => {
-  it("both reach the requested configuration", () => {
-    fc.assert(
+  it("both reach the requested configuration", async () => {
+    await fc.assert(
       fc.property(fc.array(memberChange, { minLength: 1, maxLength: 8 }), (changes) => {
         const start = confOf([1, 2, 3], [4]);
         let simple: ConfState = start;
@@ -132,8 +132,8 @@ describe("joint and simple steps", () => {
     );
   });
 
-  it("every intermediate configuration is valid", () => {
-    fc.assert(
+  it("every intermediate configuration is valid", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.array(memberChange, { maxLength: 4 }), { maxLength: 6 }), (rounds) => {
         let conf = confOf([1, 2, 3]);
         for (const changes of rounds) {
@@ -151,8 +151,8 @@ describe("joint and simple steps", () => {
 });
 
 describe("the encoding of a change", () => {
-  it("round-trips", () => {
-    fc.assert(
+  it("round-trips", async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom("auto", "implicit", "explicit"),
         fc.array(memberChange),
@@ -171,8 +171,8 @@ describe("the encoding of a change", () => {
     expect(leavesJoint(decodeConfChange(none))).toBe(true);
   });
 
-  it("R12: arbitrary bytes either decode or throw ConfChangeError", () => {
-    fc.assert(
+  it("R12: arbitrary bytes either decode or throw ConfChangeError", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         try {
           decodeConfChange(bytes);

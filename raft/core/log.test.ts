@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { RaftLog } from "./log.ts";
 import { MemoryLog } from "./memory-log.ts";
@@ -136,7 +136,7 @@ describe("the log", () => {
     expect(reads).toBe(0);
   });
 
-  it("matches an array model under any sequence of appends, writes, commits and compactions", () => {
+  it("matches an array model under any sequence of appends, writes, commits and compactions", async () => {
     const step = fc.oneof(
       fc.record({
         kind: fc.constant("append" as const),
@@ -148,7 +148,7 @@ describe("the log", () => {
       fc.record({ kind: fc.constant("apply" as const), by: fc.nat(3) }),
       fc.record({ kind: fc.constant("compact" as const), keep: fc.nat(3) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const { log, store } = logOf([]);
         let model: Entry[] = [];

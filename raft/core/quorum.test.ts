@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { isQuorum, jointVote, majority, majorityValue, majorityVote, type VoteOutcome } from "./quorum.ts";
 
@@ -47,8 +47,8 @@ describe("majorities (figure 2; thesis 3.4, 4.3)", () => {
     { name: "five voters, two lagging", values: [1, 2, 5, 5, 8], want: 5 },
   ])("$name", ({ values, want }) => expect(majorityValue([...values])).toBe(want));
 
-  it("the majority value matches a brute-force search", () => {
-    fc.assert(
+  it("the majority value matches a brute-force search", async () => {
+    await fc.assert(
       fc.property(ids, fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }), (voters, values) => {
         const of = (id: number) => values[id] as number;
         expect(majorityValue(voters.map(of))).toBe(bruteValue(voters, of));
@@ -56,8 +56,8 @@ describe("majorities (figure 2; thesis 3.4, 4.3)", () => {
     );
   });
 
-  it("the vote outcome matches a brute-force search", () => {
-    fc.assert(
+  it("the vote outcome matches a brute-force search", async () => {
+    await fc.assert(
       fc.property(ids, responses, (voters, said) => {
         const of = (id: number) => said[String(id)];
         expect(majorityVote(voters, of)).toBe(bruteVote(voters, of));
@@ -65,8 +65,8 @@ describe("majorities (figure 2; thesis 3.4, 4.3)", () => {
     );
   });
 
-  it("a joint vote needs both halves and is lost with either, by brute force", () => {
-    fc.assert(
+  it("a joint vote needs both halves and is lost with either, by brute force", async () => {
+    await fc.assert(
       fc.property(ids, ids, responses, (incoming, outgoing, said) => {
         const of = (id: number) => said[String(id)];
         const both = [bruteVote(incoming, of), bruteVote(outgoing, of)];
@@ -77,8 +77,8 @@ describe("majorities (figure 2; thesis 3.4, 4.3)", () => {
     );
   });
 
-  it("two quorums of one joint configuration always share a member of each half", () => {
-    fc.assert(
+  it("two quorums of one joint configuration always share a member of each half", async () => {
+    await fc.assert(
       fc.property(ids, ids, fc.uniqueArray(fc.integer({ min: 1, max: 9 })), (incoming, outgoing, set) => {
         fc.pre(incoming.length > 0);
         const rest = (id: number) => !set.includes(id);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ByteWriter, decode, encode, type GroupId, ProtocolError } from "#proto";
 import { entryBytes, type Message } from "#raft/core";
@@ -68,8 +68,8 @@ function isTotal(decode: (bytes: Uint8Array) => unknown, input: Uint8Array): voi
 }
 
 describe("raft messages", () => {
-  it("round-trip", () => {
-    fc.assert(
+  it("round-trip", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(id, message, quiesce), { maxLength: 5 }), (list) => {
         const body = bodyOf(...list);
         const plain = list.map(([group, m, quiesce]) => ({ group, message: withoutEmpty(m), quiesce }));
@@ -138,8 +138,8 @@ describe("bulk messages", () => {
     fc.record({ kind: fc.constant("refused"), id: fc.string(), reason: fc.string() }),
   ) as fc.Arbitrary<BulkMessage>;
 
-  it("round-trip", () => {
-    fc.assert(
+  it("round-trip", async () => {
+    await fc.assert(
       fc.property(bulk, (m) => {
         // Compare as JSON, because some of the equal byte arrays are views of larger buffers.
         expect(JSON.stringify(bulkCodec.decode(bulkCodec.encode(m)))).toBe(JSON.stringify(m));
@@ -196,14 +196,14 @@ describe("arbitrary bytes", () => {
       return new Uint8Array(0);
     }
   });
-  it.each(Object.entries(decoders))("%s returns a value or throws ProtocolError", (_name, decode) => {
-    fc.assert(
+  it.each(Object.entries(decoders))("%s returns a value or throws ProtocolError", async (_name, decode) => {
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 60 }), shaped), (input) => isTotal(decode, input)),
     );
   });
 
-  it("a message with one corrupt byte decodes or throws ProtocolError", () => {
-    fc.assert(
+  it("a message with one corrupt byte decodes or throws ProtocolError", async () => {
+    await fc.assert(
       fc.property(message, fc.nat(), fc.nat(255), (m, at, byte) => {
         const body = Buffer.from(bodyOf([1, m, "none"]));
         body[at % body.length] = byte;

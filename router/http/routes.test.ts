@@ -1,5 +1,5 @@
 // @module-tag slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { openApi } from "./api/openapi.ts";
 import { resourceNames } from "./api/resources.ts";
@@ -77,7 +77,7 @@ describe("routing", () => {
     const starts = fc.constantFrom("/v1", "/v1/kv", "/v1/ks/", "/v1/ks/a", "/v1/ks/a/kv");
     const pieces = fc.constantFrom("/", "/kv", "/ks", "a", "%", "%25", "%2F", "#", "?", ";", ":", "*", "..");
     await fc.assert(
-      fc.asyncProperty(starts, fc.array(pieces, { maxLength: 5 }), async (start, rest) => {
+      fc.property(starts, fc.array(pieces, { maxLength: 5 }), async (start, rest) => {
         const url = start + rest.join("");
         const target = await route(url);
         expect(keyTarget(url)).toEqual(target.name === "key" ? target : undefined);

@@ -18,5 +18,5 @@ export const compilerScript = "node_modules/typescript/bin/tsc";
 export const luaFolder = "dist/lua";
 export const luaLicences = `${luaFolder}/LICENSES.md`;
 
-/** Bundled, because its manifest asks for Node 22, which it does not need, and yarn enforces that. */
+/** The build bundles it into the thread that runs scripts. */
 export const luaPackage = "lua-redis-wasm";

@@ -131,7 +131,7 @@ export function installFromDebian(packages) {
 /**
  * Installs a package of conda-forge into a folder of its own under `.cache/`, unless it is there.
  * @param {string} root - the repository
- * @param {string} spec - such as `consul` or `nodejs=24`
+ * @param {string} spec - such as `consul` or `etcd=3.6`
  * @returns {string} the folder of its programs
  */
 export function installFromConda(root, spec) {

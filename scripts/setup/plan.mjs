@@ -1,18 +1,16 @@
 // The decisions of the set-up as pure functions, so that they can be tested.
 import { delimiter } from "node:path";
 
-/** Oldest Node that Kvorum supports, as in package.json's "engines". */
-export const oldestNode = Object.freeze([20, 19]);
+/** The oldest major version of Node that Kvorum supports, as in package.json's "engines". */
+const oldestNode = 26;
 
 /**
  * @param {string} version - as in `process.versions.node`
  * @returns {string | undefined} what to do about it, in one line; undefined when it is new enough
  */
 export function nodeProblem(version) {
-  const [major = 0, minor = 0] = version.split(".").map(Number);
-  const [oldestMajor = 0, oldestMinor = 0] = oldestNode;
-  if (major > oldestMajor || (major === oldestMajor && minor >= oldestMinor)) return undefined;
-  return `Kvorum needs Node ${oldestMajor}.${oldestMinor} or newer and this is ${version}: install one from https://nodejs.org or with your version manager (nvm install 20)`;
+  if (Number.parseInt(version, 10) >= oldestNode) return undefined;
+  return `Kvorum needs Node ${oldestNode} or newer and this is ${version}: install one from https://nodejs.org or with your version manager (nvm install ${oldestNode})`;
 }
 
 /** RocksDB's library needs glibc 2.34. */
@@ -26,7 +24,7 @@ const oldestGlibcMinor = 34;
 export function serverProblem({ os, arch, glibc }, supported) {
   const clientOnly = "npm run build builds the client here";
   if (os === "win32") return `servers need WSL on Windows: run this command there; ${clientOnly}`;
-  const advice = `use a container such as node:24-bookworm-slim; ${clientOnly}`;
+  const advice = `use a container such as node:26-bookworm-slim; ${clientOnly}`;
   const libc = glibc === undefined ? "musl" : "glibc";
   const platform = os === "linux" ? `${os}-${arch}-${libc}` : `${os}-${arch}`;
   if (!supported.includes(platform))

@@ -21,10 +21,10 @@ const having =
     programs.includes(program);
 
 describe("the version of Node", () => {
-  it.each(["20.19.0", "20.20.2", "22.0.0", "24.1.0"])("%s is accepted", (version) => {
+  it.each(["26.0.0", "26.15.1", "100.0.0"])("%s is accepted", (version) => {
     expect(nodeProblem(version)).toBeUndefined();
   });
-  it.each(["20.18.3", "18.20.0", "4.0.0"])("%s is rejected with a one-line message", (version) => {
+  it.each(["25.9.0", "20.20.2", "4.0.0"])("%s is rejected with a one-line message", (version) => {
     expect(nodeProblem(version)).toContain(version);
     expect(nodeProblem(version)).not.toContain("\n");
   });

@@ -6,7 +6,7 @@ import { dashboardFolder, luaLicences, luaPackage, rocksLicences } from "./layou
 import { librariesOf } from "./rocksdb.mjs";
 
 /** The version of rocksdb-js that `linked` describes. After an update, inspect the new libraries. */
-export const inspectedVersion = "2.15.0";
+export const inspectedVersion = "2.18.0";
 
 /**
  * What RocksDB's libraries link statically, on every platform. Their packages do not say, so the versions
@@ -15,7 +15,7 @@ export const inspectedVersion = "2.15.0";
  * @type {readonly { source: string, version?: string, licence: string }[]}
  */
 export const linked = [
-  { source: "github/facebook/rocksdb", version: "11.13.2", licence: "Apache-2.0 AND BSD-3-Clause" },
+  { source: "github/facebook/rocksdb", version: "11.14.0", licence: "Apache-2.0 AND BSD-3-Clause" },
   { source: "github/google/snappy", licence: "BSD-3-Clause" },
   { source: "github/lz4/lz4", version: "1.10.0", licence: "BSD-2-Clause" },
   { source: "github/facebook/zstd", version: "1.5.7", licence: "BSD-3-Clause" },

@@ -38,12 +38,7 @@ export interface ApplyContext {
 
 /** The result of applying one command. */
 export type CommandResult =
-  | WriteResponse
-  | ClockResult
-  | ExpireApplied
-  | PurgeApplied
-  | SplitApplied
-  | MergeApplied;
+  WriteResponse | ClockResult | ExpireApplied | PurgeApplied | SplitApplied | MergeApplied;
 
 /** The shard's clock after an internal command. */
 export interface ClockResult {

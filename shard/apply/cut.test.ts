@@ -89,7 +89,7 @@ class Replica extends ReplicaFixture {
     } as const;
     const size = { timeoutMs: 1, limit, maxBytes: 2 ** 20, strict: false, keysOnly: false, reverse };
     const found: string[] = [];
-    for (let range = { start, end }; ; ) {
+    for (let range = { start, end }; ;) {
       const { rows, rest } = readPage(source, { ...common, ...size, ...range }, testDescriptor, watermarkMs);
       for (let i = 0; i < rows.length; i += 2)
         found.push(

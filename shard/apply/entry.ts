@@ -60,7 +60,7 @@ export function decodeEntry(data: Uint8Array): ShardEntry {
   if ((data[0] !== format && !isBounded) || data.length < commandsAt || !Number.isSafeInteger(stampMicros))
     throw new ProtocolError("shard entry: unknown format");
   const commands: Uint8Array[] = [];
-  for (let at = commandsAt; at < data.length; ) {
+  for (let at = commandsAt; at < data.length;) {
     const start = at + lengthBytes;
     at = start + readU32(data, at);
     if (at > data.length) throw new ProtocolError("shard entry: truncated");

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   dataKey,
@@ -173,8 +173,8 @@ function expectRows(replica: ReplicaFixture, model: Model): void {
 }
 
 describe("a shard against a model that forgets nothing", () => {
-  it("applies each write at most once, identically on every replica, across any reloads (R22, R23, R38)", () => {
-    fc.assert(
+  it("applies each write at most once, identically on every replica, across any reloads (R22, R23, R38)", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
         const model = new Model();
         const steady = new ReplicaFixture();

@@ -1,6 +1,6 @@
 // @module-tag slow
 import { createHash } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   batchIdempotencyKey,
@@ -539,8 +539,8 @@ const atTheLimitOfAhead = [
   ...Array.from({ length: 3 }, () => ({ kind: "repeat" as const, pick: 0, by: 1 })),
 ];
 
-it("each id is applied once across retries, duplicates, reloads and expiry, on every replica (R22, R38)", () => {
-  fc.assert(
+it("each id is applied once across retries, duplicates, reloads and expiry, on every replica (R22, R38)", async () => {
+  await fc.assert(
     fc.property(fc.array(act, { maxLength: 90, size: "max" }), (acts) => {
       const users = new Users();
       const [replica, other] = [new ReplicaFixture(), new ReplicaFixture()];

@@ -318,7 +318,7 @@ class Model {
 
   #purge(from: string): void {
     const end = this.#pick([keyAfter(bytes(from)), bytes("t")]);
-    for (let at: Uint8Array | undefined = bytes(from); at !== undefined; )
+    for (let at: Uint8Array | undefined = bytes(from); at !== undefined;)
       at = this.fixture.purgeSlice(at, end);
     for (const key of keys.filter((each) => each >= from && Buffer.compare(bytes(each), end) < 0)) {
       this.#purgedBefore.set(key, this.#changes.get(key)?.at(-1)?.micros ?? 0);
@@ -474,7 +474,7 @@ describe("key history in a shard (R77)", () => {
     f.setLimits(hourMs);
     f.put("k-live");
     f.apply(f.shardOf("k"), encodeWatermark({ kind: "raise", ms: Math.ceil(f.nowMicros / 1_000) }));
-    for (let at: Uint8Array | undefined = bytes("k"); at !== undefined; ) at = f.purgeSlice(at, bytes("l"));
+    for (let at: Uint8Array | undefined = bytes("k"); at !== undefined;) at = f.purgeSlice(at, bytes("l"));
     expect(names.filter((key) => f.liveRow(key) !== undefined).length).toBe(0);
     expect(f.versions()).toMatchObject([{ key: "k-live", previous: undefined }]);
     f.expectSameReplicas();
@@ -511,7 +511,7 @@ describe("key history in a shard (R77)", () => {
     const heads = () =>
       rowsAt().map((row) => (row && !equalBytes(row, absentRow) ? hexOf(row.subarray(0, 40)) : undefined));
     const before = heads();
-    for (let at = bytes("k"); at.length === 1; ) {
+    for (let at = bytes("k"); at.length === 1;) {
       at = f.purgeSlice(at, bytes("l"), untilMicros) ?? noBytes;
       for (const [i, found] of heads().entries()) expect([before[i], undefined]).toContain(found);
     }

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   dataKey,
@@ -312,8 +312,8 @@ function splitAt(shard: ShardDescriptor, key: Uint8Array, id: number): SplitComm
 }
 
 describe("shards that split repeatedly", () => {
-  it("respond like an unsplit shard and tile at every step, across any reloads (R22, R23, R38)", () => {
-    fc.assert(
+  it("respond like an unsplit shard and tile at every step, across any reloads (R22, R23, R38)", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
         const whole = new ReplicaFixture();
         const one = new Family();

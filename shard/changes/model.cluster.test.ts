@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   type Change,
@@ -335,11 +335,11 @@ it.each([
   { name: "with a small byte limit", keepBytes: 1_500 },
 ])(
   "R27: a watcher receives each change once and in order, or learns that some are missing: $name",
-  ({ keepBytes }) => {
+  async ({ keepBytes }) => {
     const bound = fc.constantFrom(none, ...keys);
     const maxBytes = fc.constantFrom(1, 60, 10_000);
     const reader = fc.record({ start: bound, end: bound, maxBytes, isNaming: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(reader, { minLength: 3, maxLength: 3 }),
         fc.array(event, { maxLength: 80 }),

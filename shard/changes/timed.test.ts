@@ -1,5 +1,5 @@
 /** What one shard's change log gives an ordered feed (R79). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   type ChangesRequest,
@@ -150,7 +150,7 @@ it("a transaction without a commit time ends an ordered feed, and no plain watch
   expect(shard.read(3_000)).toEqual({ lines: [], resolved: 3_000 });
 });
 
-it("no change follows a response whose resolved time covers it, and each key's commits ascend", () => {
+it("no change follows a response whose resolved time covers it, and each key's commits ascend", async () => {
   const event = fc.record({
     kind: fc.constantFrom("txn", "batch", "prepare", "finish", "finish", "abort"),
     ops: fc.array(fc.tuple(fc.constantFrom(..."bcdk"), fc.boolean()), { minLength: 1, maxLength: 3 }),
@@ -192,5 +192,5 @@ it("no change follows a response whose resolved time covers it, and each key's c
       last.set(key, commit);
     }
   });
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { shardShareBytes, UpcomingExpiries } from "./upcoming.ts";
 
@@ -10,8 +10,8 @@ const change = fc.oneof(
   fc.record({ kind: fc.constant("read" as const), key, time }),
 );
 
-it("a due key is either returned or covered by a rescan of the index", () => {
-  fc.assert(
+it("a due key is either returned or covered by a rescan of the index", async () => {
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 60 }), (changes) => {
       // Space for four keys.
       const upcoming = new UpcomingExpiries(() => 4 * 65);

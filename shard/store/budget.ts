@@ -47,7 +47,7 @@ export class Budget {
     visit: (row: Uint8Array, value: Uint8Array) => void,
     reverse = false,
   ): Uint8Array | undefined {
-    for (let rest = range; ; ) {
+    for (let rest = range; ;) {
       const { rows, finished } = batch.scan(rest, { limit: this.#rows, maxBytes: this.#bytes, reverse });
       for (let i = 0; i < rows.length; i += 2) {
         const row = rows[i] as Uint8Array;

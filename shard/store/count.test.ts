@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   type CountedRange,
@@ -44,12 +44,12 @@ const inAllSlots = (start: string, end: string): CountedRange => ({
   keys: { start: bytes(start), end: bytes(end) },
 });
 
-it("R38: counts 64 bytes for each selected key and, without countsSlots, 128 for each occupied slot", () => {
+it("R38: counts 64 bytes for each selected key and, without countsSlots, 128 for each occupied slot", async () => {
   const text = (minLength: number) =>
     fc.string({ unit: fc.constantFrom("a", "b", "c"), minLength, maxLength: 4 });
   const slotKey = fc.tuple(fc.constantFrom(0, 1, 2, 300, 0xfffe, 0xffff), text(1));
   const keySets = fc.uniqueArray(slotKey, { selector: String, maxLength: 200, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(keySets, text(0), text(0), (keys, start, end) => {
       const count = counterOver(keys);
       const selected = keys.filter(([, key]) => key >= start && (end === "" || key < end)).length;

@@ -62,7 +62,7 @@ export class KeyCounter {
 
   #countRun(range: KeyRange): number {
     let count = 0;
-    for (let rest = range; !this.isOverLimit; ) {
+    for (let rest = range; !this.isOverLimit;) {
       const { rows, finished } = this.#scan(rest, pageRows);
       for (let i = 0; i < rows.length; i += 2)
         count += this.#take(rows[i] as Uint8Array, rows[i + 1] as Uint8Array);
@@ -88,7 +88,7 @@ export class KeyCounter {
     const scan = (part: KeyRange, options: ScanOptions): Rows => this.#rows.scan(dataRange(part), options);
     let chargedSlot = -1;
     let count = 0;
-    for (let limit = pageRowsMin; slot <= slotMax && !this.isOverLimit; ) {
+    for (let limit = pageRowsMin; slot <= slotMax && !this.isOverLimit;) {
       const next = concatBytes(slotBoundary(slot), from);
       const start = compareBytes(next, unread) > 0 ? next : unread;
       const { rows, finished } = withReadAhead(

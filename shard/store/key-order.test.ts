@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   dataKey,
@@ -160,7 +160,7 @@ it("forgets a shard that is written but no longer scanned", () => {
   expect(fixture.order.bytes).toBe(0);
 });
 
-it("returns exactly the stored keys, across writes, deletes, evictions and changes of the shard's slots", () => {
+it("returns exactly the stored keys, across writes, deletes, evictions and changes of the shard's slots", async () => {
   const byte = fc.constantFrom(0, 1, 2, 97, 98, 128, 254, 255);
   const key = fc.array(byte, { minLength: 1, maxLength: 4 }).map((bytes) => Buffer.from(bytes));
   const bound = fc.oneof(fc.constant(noBytes), key);
@@ -178,7 +178,7 @@ it("returns exactly the stored keys, across writes, deletes, evictions and chang
   });
   const initial = fc.array(key, { minLength: 600, maxLength: 600 });
   const steps = fc.array(step, { maxLength: 20, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(8_000, 2 ** 20), initial, steps, (bytesMax, first, all) => {
       const fixture = new Fixture(bytesMax);
       const stored = new Map(first.map((k) => [keyText(k), k]));

@@ -7,7 +7,7 @@ export function isLatestChange(batch: RowSource, keyspace: number, key: Uint8Arr
   const reader = new VersionReader(batch, keyspace);
   let isFound = false;
   let isChanged = false;
-  for (let oldestMicros = micros; ; ) {
+  for (let oldestMicros = micros; ;) {
     const last = reader.walkChain({ key, oldestMicros }, new Budget(2, Number.POSITIVE_INFINITY), (saved) => {
       if (saved.micros === micros) isFound = true;
       else isChanged ||= saved.decode().kind !== "expire";

@@ -97,7 +97,7 @@ export class PastRows implements RowSource {
     // A key that has changed since usually has an earlier version too.
     const chunk = { ...options, limit: Math.min(2 * options.limit, chunkRows) };
     const rows: Uint8Array[] = [];
-    for (let keys = all; ; ) {
+    for (let keys = all; ;) {
       const { rows: stored, finished } = this.#metered.scan(this.#saved.range({ keyspace, ...keys }), chunk);
       const firsts = this.#firstOfEachKey(stored, isReverse);
       // The chunk may have ended among the rows of its last key, before the one that is needed.
@@ -163,7 +163,7 @@ function mergeRows(first: Rows, second: Rows, options: ScanOptions): Rows {
   const direction = options.reverse === true ? -1 : 1;
   const rows: Uint8Array[] = [];
   let bytes = 0;
-  for (let i = 0, j = 0; ; ) {
+  for (let i = 0, j = 0; ;) {
     const a = first.rows[i];
     const b = second.rows[j];
     const isIncomplete = (a === undefined && !first.finished) || (b === undefined && !second.finished);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   compareBytes,
@@ -81,8 +81,8 @@ const how = fc.record({
   keysOnly: fc.boolean(),
 });
 
-it("pages by encoded key cover the range in order, at any page size", () => {
-  fc.assert(
+it("pages by encoded key cover the range in order, at any page size", async () => {
+  await fc.assert(
     fc.property(keys, bounds, how, bounds, (present, { start, end }, options, shard) => {
       const engine = engineWith(present, (k) => (k[0] ?? 0) % 90);
       const inShard = inRange(start, shard.start, shard.end);
@@ -96,9 +96,9 @@ it("pages by encoded key cover the range in order, at any page size", () => {
   );
 });
 
-it("pages by user key merge any number of slots", () => {
+it("pages by user key merge any number of slots", async () => {
   const part = fc.tuple(fc.nat(), fc.nat());
-  fc.assert(
+  await fc.assert(
     fc.property(
       keys,
       bounds,

@@ -48,7 +48,7 @@ it("R13: a slice reads few of the large values that precede its keys in their sl
   });
   const inSlots = { start: bytes("u"), end: bytes("v") };
   const found: Uint8Array[] = [];
-  for (let start: Uint8Array | undefined = noBytes; start !== undefined; ) {
+  for (let start: Uint8Array | undefined = noBytes; start !== undefined;) {
     read.bytes = 0;
     const slice = { span: { start, end: noBytes }, inSlots, limit: 192 };
     const { keys, rest } = sliceKeys(new OverlayBatch(engine), whole, slice, 0);
@@ -70,7 +70,7 @@ it("R13: a count of the past reads a bounded number of rows, although its keys h
     }
   });
   let count = 0;
-  for (let start: Uint8Array | undefined = noBytes; start !== undefined; ) {
+  for (let start: Uint8Array | undefined = noBytes; start !== undefined;) {
     read.rows = 0;
     const request = { keyspace: 1, start, end: noBytes, limit: 2_000 } as ScanRequest;
     const { rows, upTo } = readCountPage(new PastRows(engine, undoRows, 1, 1), request, whole, 0);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   compareBytes,
@@ -85,7 +85,7 @@ class Fixture implements RowSource {
   /** All slices. */
   list(more: Partial<VersionsRequest>): ListedVersion<Uint8Array>[] {
     const versions = [];
-    for (let from: SliceStart | undefined = { key: noBytes }; from !== undefined; ) {
+    for (let from: SliceStart | undefined = { key: noBytes }; from !== undefined;) {
       const slice = this.slice({ ...more, from });
       versions.push(...slice.versions);
       from = slice.rest;
@@ -96,7 +96,7 @@ class Fixture implements RowSource {
   /** All pages of a scan at a time. */
   stateAt(micros: number, limit: number, reverse: boolean): string[] {
     const found: string[] = [];
-    for (let bounds = { start: noBytes, end: noBytes }; ; ) {
+    for (let bounds = { start: noBytes, end: noBytes }; ;) {
       const where = this.#isHashed ? { start: noBytes, end: noBytes, keys: { ...bounds, slots } } : bounds;
       const shape = { reverse, limit, maxBytes: 2 ** 20, strict: false, keysOnly: false };
       const request: ScanRequest = { ...read, ...where, ...shape };
@@ -133,8 +133,8 @@ const histories = fc
 const limits = fc.constantFrom(1, 3, 50, 1_000);
 
 describe("against a model", () => {
-  it("R77: a scan at a time has each key's last value up to it", () => {
-    fc.assert(
+  it("R77: a scan at a time has each key's last value up to it", async () => {
+    await fc.assert(
       fc.property(
         histories,
         fc.nat(),
@@ -154,8 +154,8 @@ describe("against a model", () => {
     );
   });
 
-  it("a listing has the selected changes, each with the value after it", () => {
-    fc.assert(
+  it("a listing has the selected changes, each with the value after it", async () => {
+    await fc.assert(
       fc.property(
         histories,
         fc.nat(200),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { isLinearizableByBruteForce } from "./brute-force.ts";
 import type { Call, CallResponse, HistoryCondition, Operation } from "./history.ts";
@@ -397,9 +397,9 @@ const anyHistory = fc.array(anyOperation, { maxLength: 6 }).map((parts) => {
 });
 
 describe("compared with the brute-force checker", () => {
-  function compare(numRuns: number): void {
+  async function compare(numRuns: number): Promise<void> {
     const seen = { yes: 0, no: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(anyHistory, (history) => {
         const expected = isLinearizableByBruteForce(history);
         seen[expected ? "yes" : "no"] += 1;

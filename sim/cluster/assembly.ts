@@ -90,8 +90,7 @@ export interface NodeProcess extends RouterProcess {
 }
 
 export type AssemblyResult<T> =
-  | { readonly ok: true; readonly process: T }
-  | { readonly ok: false; readonly rejection: string };
+  { readonly ok: true; readonly process: T } | { readonly ok: false; readonly rejection: string };
 
 /** Builds the processes of a simulated cluster. */
 export interface Assembly {

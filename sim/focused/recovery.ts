@@ -193,7 +193,7 @@ async function loseFinishes(run: FocusedRun): Promise<void> {
     if (isLost) done(lost);
     else send(target, step, leftMs, done, identity);
   };
-  for (const endMs = run.nowMs + 300; finishes === 0 && run.nowMs < endMs; ) await run.advance(5);
+  for (const endMs = run.nowMs + 300; finishes === 0 && run.nowMs < endMs;) await run.advance(5);
 }
 
 /** In two thirds of the seeds, a survivor misses the last entries before the disaster. */

@@ -4,6 +4,7 @@
  * @module
  */
 import { type Random, seededRandom } from "#runtime";
+import { WriteSet } from "#shard";
 import {
   areRivals,
   checkWatchedKeys,
@@ -11,7 +12,7 @@ import {
   modificationsSeenBy,
   type WatchedExec,
 } from "../checker/invariants/watched-keys.ts";
-import { rewritingTxns } from "../mutants/mutant.ts";
+import { replacing, rewritingTxns } from "../mutants/mutant.ts";
 import type { Plan } from "../plan.ts";
 import { pickOne, pickSome, weighted } from "../workload/choices.ts";
 import { basePlan, planClockJumps, withFailovers } from "./plan.ts";
@@ -34,10 +35,8 @@ export const redisWatch: Focus = {
     {
       name: "watch-compares-revisions",
       about: "R74: EXEC commits after a watched key was created and deleted again, or got a new TTL",
-      node: rewritingTxns((txn) => ({
-        ...txn,
-        then: txn.then.map((op) => (op.kind === "mark" ? { ...op, kind: "get" } : op)),
-      })),
+      // No change seems to have removed a mark, which leaves only the comparison of revisions.
+      install: () => replacing(WriteSet.prototype, "markOf", () => () => 0),
     },
     {
       name: "exec-checks-one-key",

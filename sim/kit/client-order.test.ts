@@ -1,6 +1,6 @@
 // @module-tag slow
 /** The writes of one client to one key apply in the order of their calls (R122). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { inKeyspace, Kvorum, op, outsideTransaction } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
@@ -57,7 +57,7 @@ const writes: Record<
 it("R122: any writes that are started together leave the state of their order", async () => {
   const { kv } = clientOf({ isFlaky: true });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.constantFrom(...Object.keys(writes)), { minLength: 2, maxLength: 8 }),
       async (names) => {
         await kv.delete("k");

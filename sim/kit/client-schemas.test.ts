@@ -581,7 +581,7 @@ it("R67: an update whose conflict was not received can be repeated with its idem
 });
 
 describe("R98: a put without a condition", () => {
-  const seen = { address: { street: "t" }, lines: [] };
+  const seen: z.output<typeof Order> = { address: { street: "t" }, lines: [] };
 
   it("replaces a value that the process has not read", async () => {
     await kv.at(prefix, json(Order.extend({}))).put("a", seen);

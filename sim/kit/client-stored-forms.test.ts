@@ -1,6 +1,6 @@
 // @module-tag slow
 /** What a write through a schema stores, against a real cluster (R98). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import * as v from "valibot";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import * as z from "zod";
@@ -367,7 +367,7 @@ it("R98: two reads are equal, and an update that changes nothing stores the same
     fc.tuple(fc.constantFrom<StandardSchemaV1>(zod, valibot), inputs),
   );
   await fc.assert(
-    fc.asyncProperty(cases, fc.constantFrom("keep", "drop"), async ([schema, input], unknownFields) => {
+    fc.property(cases, fc.constantFrom("keep", "drop"), async ([schema, input], unknownFields) => {
       const view = kv.at("", json(schema, { unknownFields }));
       await kv.put("k", JSON.parse(JSON.stringify(input)));
       // The first update stores the defaults, and with "drop" the output for each replaced field.
@@ -395,7 +395,7 @@ it("R98: a put is rejected, or a put of the value read reads the same", async ()
       },
     );
   await fc.assert(
-    fc.asyncProperty(cases, async ([schema, input]) => {
+    fc.property(cases, async ([schema, input]) => {
       await kv.deleteMany(["k", "copy"]);
       const view = kv.at("", json(schema));
       if (!(await isWritten(view.put("k", input)))) return;

@@ -88,7 +88,7 @@ it("lists leases in pages, omits their keys from backups, and rejects bad reques
   const ids: string[] = [];
   for (let i = 0; i < 5; i++) ids.push(JSON.parse((await send("POST", "leases", { ttl: "1h" })).text).id);
   const listed: string[] = [];
-  for (let query = "limit=2"; query !== ""; ) {
+  for (let query = "limit=2"; query !== "";) {
     const { items, cursor } = JSON.parse((await send("GET", `leases?${query}`)).text);
     listed.push(...items.map(({ id }: { id: string }) => id));
     query = cursor === null ? "" : `limit=2&cursor=${cursor}`;
@@ -99,7 +99,7 @@ it("lists leases in pages, omits their keys from backups, and rejects bad reques
   const kv = cluster.client();
   await Promise.all([kv.put("{t}leased", 1, { lease }), kv.put("{t}plain", 1)]);
   const saved: string[] = [];
-  for (let part: string | undefined; part !== ""; ) {
+  for (let part: string | undefined; part !== "";) {
     const lines = (await send("GET", `backup?part=${part ?? ""}`)).text
       .trim()
       .split("\n")

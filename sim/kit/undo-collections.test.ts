@@ -297,7 +297,7 @@ it.each([
     own.count(kind === "records" ? { prefix: "users!records/" } : { prefix: "users!" });
   slow.network({ delay: 15 });
   const sums = { pages: 0, counted: 0, written: 0 };
-  for (let cursor: string | null = ""; cursor !== null; ) {
+  for (let cursor: string | null = ""; cursor !== null;) {
     const query: string = `prefix=users!&action=a&since=${since}&timeout=500ms${cursor && `&cursor=${cursor}`}`;
     const response = await slow.fetch(`${slow.nodes[0]?.url}/v1/undo?${query}`, { method: "POST" });
     const page = (await response.json()) as {

@@ -96,7 +96,7 @@ export function acceptsOldRecords(files: JournalFiles): JournalFiles {
   return mutated(files, {
     writes: (record, id) => sign(record, 0, id, noFile),
     finds: (page, id) => {
-      for (let at = 0; at + recordHeaderBytes <= page.bytes.length; )
+      for (let at = 0; at + recordHeaderBytes <= page.bytes.length;)
         at = sign(page, at, noFile, id) ?? at + 8;
     },
   });

@@ -8,11 +8,10 @@ import { crc32 } from "node:zlib";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
 import { loadBinding, type NativeOptions } from "../rocks/rocks-binding.ts";
-import { crashChildren } from "../testing/crash-process.ts";
+import { startCrashChild } from "../testing/crash-process.ts";
 import { type Files, stepsOf, traceCommand, writeFiles } from "../testing/crash-replay.ts";
 import { openDataDirectory } from "./data-directory.ts";
 
-const startCrashChild = crashChildren();
 const strace = spawnSync("strace", ["-o", "/dev/null", "true"]).status === 0;
 const options = { logger: silentLogger, clock: new VirtualClock() };
 const key = Buffer.from("key");

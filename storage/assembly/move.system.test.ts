@@ -48,7 +48,7 @@ async function fixture(fill?: (dir: string) => void) {
     ingest,
     prepare: async () => expect(await new Promise((done) => engine.prepareIngest(done))).toBe(true),
     eraseAll: async (range: Range | undefined) => {
-      for (let rest = range; rest !== undefined; ) rest = (await erase(rest)).rest;
+      for (let rest = range; rest !== undefined;) rest = (await erase(rest)).rest;
     },
     /** Syncs the thread's writes, and then makes a write that relies on them. */
     commit: async () => {

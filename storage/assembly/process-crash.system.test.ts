@@ -8,9 +8,8 @@ import { createInterface } from "node:readline";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
 import { crashFamilies, type Opener, openers } from "../testing/crash-child.ts";
-import { crashChildren } from "../testing/crash-process.ts";
+import { startCrashChild } from "../testing/crash-process.ts";
 
-const startCrashChild = crashChildren();
 const strace = spawnSync("strace", ["-o", "/dev/null", "true"]).status === 0;
 const options = { logger: silentLogger, clock: new VirtualClock() };
 

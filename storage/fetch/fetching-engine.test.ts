@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { seededRandom, silentLogger, VirtualClock } from "#runtime";
 import type { Engine } from "../contract/engine.ts";
@@ -39,7 +39,7 @@ function fixture(rows: number, limits: Partial<FetchLimits> = {}, seed = 1) {
   return { clock, base, reader, engine, write, fetched };
 }
 
-it("R101: fetched reads equal the base at their end, whatever is written meanwhile, and none blocks", () => {
+it("R101: fetched reads equal the base at their end, whatever is written meanwhile, and none blocks", async () => {
   const key = fc.nat(15).map(keyOf);
   const scan = fc.record(
     { start: key, end: key, limit: fc.nat(8), maxBytes: fc.nat(200), reverse: fc.boolean() },
@@ -79,7 +79,7 @@ it("R101: fetched reads equal the base at their end, whatever is written meanwhi
     for (const key of keysOf(0, 16))
       expect(engine.fetches.begin().attempt(() => engine.get("data", key))).toBe(missed);
   });
-  fc.assert(property, { numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
 });
 
 describe("R101: a fetch", () => {

@@ -11,7 +11,7 @@ export function logsInBase(base: Engine): LogRows {
   const logs = new LogRows();
   const first = (start: Uint8Array): Uint8Array | undefined =>
     base.scan({ family: "raft", start }, { limit: 1 }).rows[0];
-  for (let key = first(new Uint8Array(0)); key !== undefined; ) {
+  for (let key = first(new Uint8Array(0)); key !== undefined;) {
     const from = readLogKey(key, 0, key.length);
     if (from === undefined) {
       key = first(keyAfter(key));

@@ -129,7 +129,7 @@ export class JournaledEngine extends EngineWrapper {
   *#merged(range: Range, first: Rows, over: Iterable<Change>, options: ScanOptions): Generator<Change> {
     const { limit, reverse = false } = options;
     yield* overlaid(rowsOf(first), over, reverse);
-    for (let rest = restOf(range, first, reverse); rest !== undefined; ) {
+    for (let rest = restOf(range, first, reverse); rest !== undefined;) {
       const page: Rows = this.inner.scan(rest, { limit, maxBytes: pageBytes, reverse });
       yield* overlaid(rowsOf(page), this.#changesOver(rest, page, options) ?? [], reverse);
       rest = restOf(rest, page, reverse);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { keyText } from "../rows/key-text.ts";
 import { LogRows, readLogKey, writeLogKey } from "./log-rows.ts";
@@ -13,8 +13,8 @@ const bound = fc.oneof(
   fc.uint8Array({ maxLength: 20 }),
 );
 
-it("tracks the position of each entry in order, and which deletes must reach the base", () => {
-  fc.assert(
+it("tracks the position of each entry in order, and which deletes must reach the base", async () => {
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 200 }),
       bound,

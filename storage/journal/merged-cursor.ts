@@ -65,7 +65,7 @@ export class MergedCursor implements RangeCursor {
   #takePage(limit: number, maxBytes: number): Uint8Array[] {
     const rows = this.#rows;
     let fields = 0;
-    for (let bytes = 0; fields < Math.min(rows.length, 2 * limit); ) {
+    for (let bytes = 0; fields < Math.min(rows.length, 2 * limit);) {
       bytes += (rows[fields] as Uint8Array).length + (rows[fields + 1] as Uint8Array).length;
       fields += 2;
       if (bytes >= maxBytes) break;

@@ -104,7 +104,7 @@ class NodeFiles implements JournalFiles {
     try {
       const file = await open(`${path}${tempSuffix}`, "wx");
       try {
-        for (let at = 0; at < bytes; ) {
+        for (let at = 0; at < bytes;) {
           at += (await file.write(zeros, 0, Math.min(zeros.length, bytes - at), at)).bytesWritten;
         }
         await file.sync();

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { type Family, families } from "../contract/engine.ts";
 import { RowTable } from "./row-table.ts";
@@ -11,8 +11,8 @@ const step = fc.record({
   deletes: fc.boolean(),
 });
 
-it("finds the newest row of each key under any inserts and deletes", () => {
-  fc.assert(
+it("finds the newest row of each key under any inserts and deletes", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 4000, size: "max" }), fc.integer(), (steps, basis) => {
       const tail = new Tail(2 ** 18);
       const table = new RowTable(tail, basis);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { metaTags } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
@@ -27,8 +27,8 @@ const turn = fc.record({
   scans: fc.array(range, { minLength: 6, maxLength: 12 }),
 });
 
-it("scans between writes return the same rows, whether or not they use the sorted index", () => {
-  fc.assert(
+it("scans between writes return the same rows, whether or not they use the sorted index", async () => {
+  await fc.assert(
     fc.property(fc.array(turn, { maxLength: 12 }), (turns) => {
       const disk = new MemoryDisk();
       const options = {

@@ -89,7 +89,7 @@ function findFiles(folder: string): readonly FoundFile[] {
 /** The checksum has the file's salt, so neither a stale record nor a user's value passes for a record. */
 function findRecords(page: Page, id: FileId): readonly FoundRecord[] {
   const records: FoundRecord[] = [];
-  for (let at = 0; at < page.bytes.length; ) {
+  for (let at = 0; at < page.bytes.length;) {
     const header = readRecordHeader(page, at, id);
     const end = header === undefined ? at + 8 : align(at + recordHeaderBytes + header.contentBytes);
     if (header !== undefined) records.push({ ...header, at, end });

@@ -81,7 +81,7 @@ function varintOf(value: number): number[] {
 
 function decodeEdit(record: Buffer): Edit {
   const edit: Edit = { column: 0, lastSequence: 0, remaining: 0, deleted: [], added: [] };
-  for (const fields = new Fields(record); !fields.isAtEnd; ) decodeField(fields.number(), fields, edit);
+  for (const fields = new Fields(record); !fields.isAtEnd;) decodeField(fields.number(), fields, edit);
   return edit;
 }
 

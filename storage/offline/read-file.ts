@@ -28,7 +28,7 @@ export function readAroundErrors(path: string): FileContents {
 
 function tryRead(file: number, into: Buffer, position: number): boolean {
   try {
-    for (let at = 0; at < into.length; ) {
+    for (let at = 0; at < into.length;) {
       const count = readSync(file, into, at, into.length - at, position + at);
       if (count === 0) break;
       at += count;

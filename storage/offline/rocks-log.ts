@@ -44,7 +44,7 @@ export function readLog({ bytes, unreadable }: FileContents, mayCorrect: boolean
       unreadable.at(-1) ?? -1,
     ) + 1;
   let open: { readonly at: number; readonly parts: Buffer[] } | undefined;
-  for (let at = 0; at < end; ) {
+  for (let at = 0; at < end;) {
     const blockEnd = at - (at % blockBytes) + blockBytes;
     const rest = bytes.subarray(at, blockEnd);
     if (blockEnd - at < headerBytes) {

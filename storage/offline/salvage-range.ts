@@ -20,8 +20,7 @@ export type BoundedRange = Range & { readonly end: Uint8Array };
 
 /** Alternating keys and values, or a range in which RocksDB's rows cannot be read, with its error. */
 export type Salvaged =
-  | { readonly rows: readonly Uint8Array[] }
-  | { readonly gap: BoundedRange; readonly reason: string };
+  { readonly rows: readonly Uint8Array[] } | { readonly gap: BoundedRange; readonly reason: string };
 
 /**
  * Reads a range in key order, and continues after each damaged part.
@@ -38,7 +37,7 @@ export function* salvageRange(base: RowSource, changes: Change[], range: Bounded
     const page = pageOf(overlaid(rowsOf({ rows }), taken, false), { limit: Number.POSITIVE_INFINITY });
     if (page.rows.length > 0) yield { rows: page.rows };
   }
-  for (let { start } = range; ; ) {
+  for (let { start } = range; ;) {
     const rest = { ...range, start };
     let found = tryScan(base, rest, manyRows);
     if (found instanceof Error) found = tryScan(base, rest, oneRow);

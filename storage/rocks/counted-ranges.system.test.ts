@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
 import type { Engine, Range } from "../contract/engine.ts";
@@ -28,7 +28,7 @@ function write(engine: Engine, from: number, to: number, value: Uint8Array | und
   engine.write(batch, { sync: false }, () => {});
 }
 
-it("counts what a scan finds, whatever is written and counted in between", () => {
+it("counts what a scan finds, whatever is written and counted in between", async () => {
   const step = fc.record({
     kind: fc.constantFrom("put", "delete", "count", "count to the end"),
     from: fc.nat(1_500),
@@ -51,7 +51,7 @@ it("counts what a scan finds, whatever is written and counted in between", () =>
       if (!finished) expect(keys).toBeGreaterThanOrEqual(countedRowsMax);
     }
   });
-  fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: 40 });
 });
 
 it("R13: after a mass deletion RocksDB's tombstones are walked once, and sizes stay exact", () => {

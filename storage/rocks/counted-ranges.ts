@@ -34,7 +34,7 @@ export class CountedRanges {
     const { start, end } = spanOf(range);
     let bytes = 0;
     let keys = 0;
-    for (let from = start; from < end; ) {
+    for (let from = start; from < end;) {
       if (keys >= countedRowsMax || bytes >= countedBytesMax) return { bytes, keys, finished: false };
       const span = this.#spanAt(engine, from, end);
       for (const [key, size] of span.rows) {

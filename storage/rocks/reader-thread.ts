@@ -46,7 +46,7 @@ export class ReaderThread {
 function resultsOf(response: Buffer): Rows[] {
   const results: Rows[] = [];
   let rows: Uint8Array[] = [];
-  for (let at = 4; at < response.length; ) {
+  for (let at = 4; at < response.length;) {
     const length = response.readInt32LE(at);
     at += 4;
     if (length >= 0) {

@@ -1,6 +1,6 @@
 /**
  * Loads the native library of `@harperfast/rocksdb-js`, and declares the calls that Kvorum uses. The
- * library's JavaScript layer is not used: it limits keys to 4,096 bytes and needs Node 22 (ADR 33).
+ * library's JavaScript layer is not used: it limits keys to 4,096 bytes (ADR 33).
  * @module
  */
 import { createRequire } from "node:module";
@@ -17,6 +17,8 @@ export interface NativeOptions {
   readonly mode: "optimistic";
   readonly compression: "lz4";
   readonly compressionForAllColumnFamilies: boolean;
+  /** Values of at least this many bytes go to blob files. Each handle sets it for its own family. */
+  readonly minBlobSize: number;
   readonly writeBufferSize: number;
   readonly arenaBlockSize: number;
   readonly maxWriteBufferNumber: number;
@@ -142,7 +144,7 @@ export function loadLibrary(platform: string, path: string | undefined): Binding
     throw new StorageError(
       "open_failed",
       `RocksDB is not prebuilt for ${platform}, only for ${platforms.join(", ")}: run nodes there, or in a ` +
-        "container with glibc such as node:24-bookworm-slim; the client and test clusters do not need RocksDB",
+        "container with glibc such as node:26-bookworm-slim; the client and test clusters do not need RocksDB",
     );
   }
   if (path === undefined) {

@@ -257,6 +257,7 @@ export class RocksDatabase {
       mode: "optimistic",
       compression: "lz4",
       compressionForAllColumnFamilies: true,
+      minBlobSize: 2048,
       writeBufferSize: this.#writeBufferBytesMax,
       // Each family takes memory in these steps, which must be small beside the smallest write buffer.
       arenaBlockSize: 256 * 1024,

@@ -32,7 +32,7 @@ function readRange(path: string, start: number, end: number): void {
   const file = openSync(path, "r");
   try {
     const chunk = Buffer.allocUnsafe(Math.min(chunkBytes, end - start));
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       // A read that meets a bad sector returns the bytes before it. Only the next one reports the error.
       const count = readSync(file, chunk, 0, Math.min(chunk.length, end - at), at);
       if (count === 0) return;

@@ -1,5 +1,5 @@
 /** The program of the thread that ingests and erases rows, and its messages. @module */
-import { MessageChannel, type MessagePort } from "node:worker_threads";
+import type { MessagePort } from "node:worker_threads";
 import type { Range } from "../contract/engine.ts";
 import { type Block, BlockWriter, parseBlock } from "../rows/block.ts";
 import type { SharedDatabase, Sharing } from "./shared-database.ts";
@@ -40,25 +40,22 @@ const noBytes = Buffer.of();
 /** Responds to each request, in order. */
 export function serveIngests(port: MessagePort, database: SharedDatabase, setup: IngestSetup): void {
   const server = new IngestServer(database, setup);
-  const { port1: closedPort } = new MessageChannel();
-  closedPort.close();
   port.on("message", (request: IngestRequest) => {
     if (request.kind === "stop") {
       for (const column of Object.values(database.columns)) column.close();
       return port.close();
     }
     port.postMessage(server.respond(request));
-    if (request.kind === "put") free(request.block, closedPort);
+    if (request.kind === "put") free(request.block);
   });
 }
 
 /**
  * Frees the thread's copy of a block at once. Large rows create too few objects to start a collection, so
- * V8 would keep tens of MiB of stored blocks, and the allocator would keep that peak (ADR 34). A transfer
- * to a closed port takes the place of `ArrayBuffer.transfer`, which Node 20 lacks.
+ * V8 would keep tens of MiB of stored blocks, and the allocator would keep that peak (ADR 34).
  */
-function free({ buffer }: Uint8Array, closedPort: MessagePort): void {
-  closedPort.postMessage(undefined, [buffer as ArrayBuffer]);
+function free({ buffer }: Uint8Array): void {
+  (buffer as ArrayBuffer).transfer(0);
 }
 
 /**

@@ -7,7 +7,7 @@ import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 
 /** The version of the platform packages in package.json. */
-export const libraryVersion = "2.15.0";
+export const libraryVersion = "2.18.0";
 
 /** The platforms with a working package. Those named for musl are linked against glibc, and cannot load. */
 export const platforms: readonly string[] = [

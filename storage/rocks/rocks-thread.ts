@@ -29,7 +29,7 @@ export class RocksThread<Request, Response> {
       this.#pending.shift()?.(response);
       if (this.isIdle) this.#worker.unref();
     });
-    this.#worker.on("error", (cause) => {
+    this.#worker.on("error", (cause: Error) => {
       throw failure(cause);
     });
   }

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { noBytes } from "#proto";
 import { SizeSamples } from "./size-samples.ts";
@@ -29,14 +29,14 @@ it("samples few rows of 4 KiB, and does not rewrite a sample whose size is uncha
   expect(savedByWriting()).toBe(0);
 });
 
-it("at the full rate, stored and in-memory samples depend only on the current rows, not on their earlier sizes", () => {
+it("at the full rate, stored and in-memory samples depend only on the current rows, not on their earlier sizes", async () => {
   const sizes = fc.constantFrom(undefined, 10, 4_095, 4_096, 8_192, 20_000, 32_768, 10 ** 6);
   const estimateOf = (rows: ReadonlyMap<number, number | undefined>) => {
     const fresh = new SizeSamples(() => {});
     for (const [key, bytes] of rows) fresh.change("data", keyOf(key), bytes);
     return fresh.estimate("data", noBytes, undefined);
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(100), sizes), { minLength: 300 }), (changes) => {
       const stored = new Map<number, number | undefined>();
       const samples = new SizeSamples((_, key, sample) =>

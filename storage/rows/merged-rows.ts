@@ -70,7 +70,7 @@ export function* scannedRows(
   pageRows: number,
   reverse: boolean,
 ): Generator<Row> {
-  for (let rest: Range | undefined = range; rest !== undefined; ) {
+  for (let rest: Range | undefined = range; rest !== undefined;) {
     const page: Rows = engine.scan(rest, { limit: pageRows, maxBytes: pageBytes, reverse });
     yield* rowsOf(page);
     rest = restOf(rest, page, reverse);

@@ -1,5 +1,5 @@
 import { crc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decode, encode } from "#proto";
 import { families } from "../contract/engine.ts";
@@ -35,8 +35,8 @@ describe("R11: a block has the bytes that the releases send and accept", () => {
     expect(PackedRows.parse(block)).toMatchObject({ size: count, bytes: count * (2 + valueBytes) });
   });
 
-  it("for any page", () => {
-    fc.assert(
+  it("for any page", async () => {
+    await fc.assert(
       fc.property(fc.constantFrom(...families), fc.array(fc.tuple(field, field)), (family, pairs) => {
         const rows = pairs.flat();
         const packed = PackedRows.of({ family, rows });
@@ -48,8 +48,8 @@ describe("R11: a block has the bytes that the releases send and accept", () => {
 });
 
 describe("R40: a block from a peer", () => {
-  it("is accepted only if all its keys ascend", () => {
-    fc.assert(
+  it("is accepted only if all its keys ascend", async () => {
+    await fc.assert(
       fc.property(fc.array(key, { maxLength: 4 }), (keys) => {
         const ascends = keys.every((one, at) => at === 0 || Buffer.compare(keys[at - 1] ?? one, one) < 0);
         const block = encode([1, keys.flatMap((one) => [one, Uint8Array.of(7)])]);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { SortedMap } from "./sorted-map.ts";
 
@@ -10,8 +10,8 @@ function entries(view: SortedMap<number>, start = "", end?: string, reverse = fa
 
 const key = fc.integer({ min: 0, max: 999 }).map((n) => String(n).padStart(3, "0"));
 
-it("equals a sorted list through splits and removals", () => {
-  fc.assert(
+it("equals a sorted list through splits and removals", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(key, fc.integer({ min: -1, max: 9 })), { minLength: 300, maxLength: 1500 }),
       fc.tuple(key, key),

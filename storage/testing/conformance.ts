@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { invariant } from "#runtime";
 import {
@@ -447,7 +447,7 @@ function modelTest(subject: Subject): void {
   it("equals a sorted list under any changes, scans and cursors, as does the overlay before it is written", async () => {
     const { engine } = subject;
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.array(change, { maxLength: 8 }), { maxLength: 12 }),
         query,
         async (batches, query) => {

@@ -10,7 +10,7 @@ export function copyAsCrashed(live: string, crashed: string): string {
     return `${names} ${statSync(join(rocks, manifest.at(-1) ?? "none")).size}`;
   };
   // A compaction may change the files during a copy.
-  for (let before = ""; before !== stamp(); ) {
+  for (let before = ""; before !== stamp();) {
     before = stamp();
     rmSync(crashed, { recursive: true, force: true });
     try {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { seededRandom, VirtualClock } from "#runtime";
 import type { Engine } from "../contract/engine.ts";
@@ -40,8 +40,8 @@ const batches = fc.array(fc.record({ changes: fc.array(change, { maxLength: 4 })
 });
 
 describe("a crashed MemoryDisk", () => {
-  it("keeps all synced batches and a prefix of the others, over any number of crashes", () => {
-    fc.assert(
+  it("keeps all synced batches and a prefix of the others, over any number of crashes", async () => {
+    await fc.assert(
       fc.property(fc.array(batches, { minLength: 1, maxLength: 4 }), fc.nat(), (lives, seed) => {
         const disk = new MemoryDisk();
         const random = seededRandom(seed);

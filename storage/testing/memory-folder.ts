@@ -61,7 +61,7 @@ export class MemoryFile {
     for (const { position, bytes } of this.#unsynced.splice(0)) {
       const fate = keep === "none" ? "lost" : (["lost", "whole", "torn"] as const)[random.below(3)];
       if (fate === "lost") continue;
-      for (let from = 0; from < bytes.length; ) {
+      for (let from = 0; from < bytes.length;) {
         const to = Math.min(bytes.length, from + sectorBytes - ((position + from) % sectorBytes));
         if (fate === "whole" || random.chance(0.5)) {
           this.#synced = written(this.#synced, position + from, bytes.subarray(from, to));

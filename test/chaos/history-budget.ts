@@ -82,7 +82,7 @@ class SmallDisks {
 
   /** Writes live data until the disks reject it, and history has nothing more to give. */
   async #fill(): Promise<void> {
-    for (let key = 0, rejections = 0; rejections < 10; ) {
+    for (let key = 0, rejections = 0; rejections < 10;) {
       const isStored = await this.#isAccepted("PUT", `logs/${key}?ttl=1h`);
       key += Number(isStored);
       rejections = isStored ? 0 : rejections + 1;

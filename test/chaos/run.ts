@@ -77,7 +77,7 @@ export class Run {
 
   /** Returns early if the run ends. */
   async waitUntil(elapsedMs: number): Promise<void> {
-    for (let leftMs = elapsedMs - this.elapsedMs; this.goesOn && leftMs > 0; ) {
+    for (let leftMs = elapsedMs - this.elapsedMs; this.goesOn && leftMs > 0;) {
       await delay(Math.min(250, leftMs));
       leftMs = elapsedMs - this.elapsedMs;
     }

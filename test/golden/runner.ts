@@ -258,7 +258,7 @@ class GoldenCluster {
   }
 
   #stabilize(ids: readonly number[]): void {
-    for (let moved = true; moved; ) {
+    for (let moved = true; moved;) {
       moved = false;
       for (const id of ids) {
         const member = this.#member(id);

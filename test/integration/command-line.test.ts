@@ -169,11 +169,11 @@ it("a plain backup, like the server, loads no library for encryption or S3", asy
   expect(["age-encryption", "@aws-sdk", "minio"].filter((name) => bundle.includes(`("${name}`))).toEqual([]);
 });
 
-it("the nodes have filled Node's compile cache in the installation, if this Node has one", () => {
+it("the nodes have filled Node's compile cache in the installation", () => {
   const cache = join(kvorumMain, "../../.compile-cache");
   const entries = existsSync(cache) ? readdirSync(cache, { recursive: true, encoding: "utf8" }) : [];
   const own = entries.filter((entry) => entry.startsWith(`${process.version}-`) && entry.includes("/"));
-  expect(own.length > 0).toBe(!process.version.startsWith("v20."));
+  expect(own).not.toEqual([]);
 });
 
 it("get loads no server code and no npm package", async () => {

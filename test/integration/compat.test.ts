@@ -172,7 +172,7 @@ describe("a stock Consul client", () => {
   it("counts correctly when many clients use check-and-set at once", async () => {
     await consul.kv.set("count", "0");
     const add = async (): Promise<void> => {
-      for (let isDone: unknown = false; isDone !== true; ) {
+      for (let isDone: unknown = false; isDone !== true;) {
         const { Value, ModifyIndex } = await get("count");
         isDone = await consul.kv.set({ key: "count", value: `${Number(Value) + 1}`, cas: ModifyIndex });
       }

@@ -416,7 +416,7 @@ describe("scans", () => {
   /** Fetches all pages, through both nodes in turn. */
   async function walk(query: string): Promise<unknown[]> {
     const found: unknown[] = [];
-    for (let cursor: string | null = ""; cursor !== null; ) {
+    for (let cursor: string | null = ""; cursor !== null;) {
       const more: string = cursor === "" ? "" : `&cursor=${cursor}`;
       const reply = await (found.length % 200 === 0 ? n1 : n2).call("GET", `/v1/scan?${query}${more}`);
       const page = jsonOf(reply);

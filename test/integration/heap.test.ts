@@ -19,7 +19,7 @@ async function semiSpaceMibAfter(call: string) {
       await setImmediate();
     }
     console.log(largest);`;
-  // Every version gets the limit of Node 24. Pretenuring would move the load out of the young generation.
+  // The limit must not depend on the host. Pretenuring would move the load out of the young generation.
   const flags = ["--max-semi-space-size=64", "--no-allocation-site-pretenuring", "--input-type=module"];
   const { out, err } = await runCommand(process.execPath, [...flags, "-e", code], { folder: root });
   expect(err).toBe("");

@@ -70,7 +70,8 @@ it("R129: status and doctor name a denied subject until NATS allows it, and a la
     });
   await untilReadiness("both are ready without the bulk lane", 200, "");
   allow('["other"]', both);
-  await untilReadiness("both name the denied publish", 503, "NATS denies publishing to kvorum.it.");
+  // A denial on the bulk lane may precede it in the text.
+  await untilReadiness("both name the denied publish", 503, "publishing to kvorum.it.");
   expect(await cluster.member("n1").metric("kvorum_node_ready")).toBe(0);
   allow(both, both);
   await untilReadiness("both are ready again", 200, "");

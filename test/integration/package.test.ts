@@ -506,10 +506,10 @@ describe("the client and the adapters", () => {
     cpSync(join(app, api), join(project, api), { recursive: true });
     writeFileSync(join(project, api, "build/src/version.js"), 'exports.VERSION = "1.0.0";');
     const code = `const api = require("@opentelemetry/api");
-      const sdk = require("@opentelemetry/sdk-trace-node");
+      const sdk = require("@opentelemetry/sdk-trace");
       const { AsyncLocalStorageContextManager } = require("@opentelemetry/context-async-hooks");
       const exporter = new sdk.InMemorySpanExporter();
-      const provider = new sdk.NodeTracerProvider({ spanProcessors: [new sdk.SimpleSpanProcessor(exporter)] });
+      const provider = new sdk.TracerProvider({ spanProcessors: [new sdk.SimpleSpanProcessor({ exporter })] });
       api.trace.setGlobalTracerProvider(provider);
       api.context.setGlobalContextManager(new AsyncLocalStorageContextManager());
       const { Kvorum } = require("kvorum");

@@ -111,7 +111,7 @@ it("a new keyspace inherits the history, except that of kvorum bench", async () 
   expect(await kv.admin.createKeyspace({ name: "other" })).toMatchObject({ history_ms: 86_400_000 });
   const { err } = await shell("kvorum bench --seconds 1 --clients 1 --value-bytes 1");
   expect(err).toContain("without key history");
-  expect((await shell("kvorum audit")).out).toMatch(/changeKeyspace .*name=bench-\w+ history_ms=0/);
+  expect((await shell("kvorum audit")).out).toMatch(/createKeyspace .*name=bench-\w+ history_ms=0/);
 });
 
 it("the watch example keeps the file, and reloads nothing, when its key is deleted", async () => {

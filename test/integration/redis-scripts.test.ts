@@ -68,7 +68,7 @@ describe("R127: scripts are serializable", () => {
     let isRunning = true;
     const counts: unknown[] = [];
     const writers = upTo(12).map(async (i) => {
-      for (const redis = client(i); isRunning; ) counts.push(await redis.incr("mixed"));
+      for (const redis = client(i); isRunning;) counts.push(await redis.incr("mixed"));
     });
     const redis = client();
     try {
@@ -85,7 +85,7 @@ describe("R127: scripts are serializable", () => {
     let isRunning = true;
     const counts: unknown[] = [];
     const writers = upTo(6).map(async (i) => {
-      for (const redis = client(i); isRunning; ) counts.push(await redis.incr(keys.at(-1)!));
+      for (const redis = client(i); isRunning;) counts.push(await redis.incr(keys.at(-1)!));
     });
     const redis = client();
     try {
@@ -144,7 +144,7 @@ describe("R127: scripts are serializable", () => {
     const redis = client();
     const source =
       "local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.call('PEXPIRE', KEYS[1], 50) end return n";
-    for (let windows = 0, last = 0; windows < 4; ) {
+    for (let windows = 0, last = 0; windows < 4;) {
       const hits = Number(await redis.eval(source, 1, "window"));
       expect([1, last + 1]).toContain(hits);
       if (hits === 1) windows += 1;
@@ -308,7 +308,7 @@ it("R127: a script applies once across the kill of its shard's leader", async ()
   const counts: unknown[] = [];
   let isRunning = true;
   const loops = upTo(8).map(async (i) => {
-    for (const redis = client(survivors[i % 2]); isRunning; )
+    for (const redis = client(survivors[i % 2]); isRunning;)
       counts.push(await redis.eval(count, 1, "failover"));
   });
   await until("the scripts run", () => counts.length > 100);

@@ -23,7 +23,7 @@ function withPlainViews(build: Declarations): Declarations {
 
 /** The values that results have gained, which break only an exhaustive switch. The changelog names them. */
 function withoutAddedValues(build: Declarations): Declarations {
-  const added = /"backup", |\| "(misdirected|too_many_idempotency_keys)"/gm;
+  const added = /"backup", |readonly (misdirected|too_many_idempotency_keys): \{[^}]*\};/g;
   return Object.fromEntries(Object.entries(build).map(([path, text]) => [path, text.replace(added, "")]));
 }
 

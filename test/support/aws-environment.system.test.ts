@@ -7,9 +7,6 @@ it.each([
   ["a process that a test starts", cleanEnvironment],
   ["a process that inherits the environment", inheritedEnvironment],
 ])("%s has no AWS variable but those that prevent lookups", (_, environment) => {
-  // Another test of this worker may have loaded the credential chain, which silences a warning by a variable.
-  const variables = Object.entries(environment()).filter(([name]) =>
-    /^AWS_(?!SDK_JS_NODE_VERSION)/.test(name),
-  );
+  const variables = Object.entries(environment()).filter(([name]) => name.startsWith("AWS_"));
   expect(Object.fromEntries(variables)).toEqual(noAwsLookups);
 });

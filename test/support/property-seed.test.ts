@@ -1,6 +1,7 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
-it("a property test without its own seed gets the same inputs in every run", () => {
-  expect(fc.sample(fc.integer(), 20)).toEqual(fc.sample(fc.integer(), 20));
+it("a property test without its own seed gets the same inputs in every run", async () => {
+  const sample = () => fc.sample(fc.integer(), { numRuns: 20 });
+  expect(await sample()).toEqual(await sample());
 });

@@ -4,7 +4,7 @@
  * @module
  */
 import process from "node:process";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const text = process.env["SEED"] ?? "1";
 if (!/^-?\d+(-\d+)?$/.test(text)) throw new Error(`SEED must be an integer or a range, not "${text}"`);

@@ -3,8 +3,7 @@ import { pathToFileURL } from "node:url";
 import type { Plugin } from "vitest/config";
 
 /**
- * Bundles the entry file of RocksDB's threads from the sources, as the build does, because Node 20 cannot run
- * TypeScript in a thread.
+ * Bundles the entry file of RocksDB's threads from the sources, as the build does (R110).
  * @param root - the repository
  */
 export function bundledThreads(root: string): Plugin {

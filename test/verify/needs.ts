@@ -3,9 +3,7 @@ import process from "node:process";
 import { type Host, lastLineOf, minutesMs, type Outcome } from "./host.ts";
 
 export type Need =
-  | { readonly kind: "root" }
-  | Probe
-  | { readonly kind: "programs"; readonly programs: readonly Program[] };
+  { readonly kind: "root" } | Probe | { readonly kind: "programs"; readonly programs: readonly Program[] };
 
 /** A command that succeeds if the machine has a capability. */
 export interface Probe {

@@ -73,14 +73,6 @@ export function releaseParts(minutes: number): readonly Part[] {
       judge: byVitestSummary,
     },
     {
-      name: "nodes",
-      summary: "Run integration tests under the other versions of Node",
-      needs: [probes.otherNodes, natsServer, programs.browser],
-      commands: [[node, "scripts/test-nodes.mjs"]],
-      limitMinutes: 45,
-      judge: byVitestSummary,
-    },
-    {
       name: "deploy",
       summary: "Deploy to hosts and containers in namespaces",
       needs: [

@@ -1,5 +1,4 @@
 /** Probes for the capabilities that the parts need. A probe leaves nothing behind. @module */
-import process from "node:process";
 import type { Probe } from "./needs.ts";
 
 const shell = (lack: string, script: string): Probe => ({ kind: "probe", lack, argv: ["sh", "-ec", script] });
@@ -53,9 +52,3 @@ export const hasCommit = (commit: string): Probe => ({
   lack: `this clone lacks ${commit}: run git fetch --unshallow`,
   argv: ["git", "cat-file", "-e", `${commit}^{commit}`],
 });
-
-export const otherNodes: Probe = {
-  kind: "probe",
-  lack: "could not install the versions of Node: that needs micromamba on the PATH, and conda-forge",
-  argv: [process.execPath, "scripts/test-nodes.mjs", "--setup"],
-};

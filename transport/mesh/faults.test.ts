@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { seededRandom, silentLogger, VirtualClock } from "#runtime";
 import { type SimLink, SimNetwork, type SimNetworkOptions } from "../testing/sim-network.ts";
@@ -199,8 +199,8 @@ describe("the simulated network", () => {
     expect(isAbsent()).toBe(false);
   });
 
-  it("R21: a server restart marks no peer absent, in whatever order the connections return", () => {
-    fc.assert(
+  it("R21: a server restart marks no peer absent, in whatever order the connections return", async () => {
+    await fc.assert(
       fc.property(fc.nat(), (seed) => {
         const { clock, network, node } = sim(seed, {}, { reconnectMsMin: 10, reconnectMsMax: 900 });
         const absence = { minConnectionAgeMs: 0 };
@@ -244,9 +244,9 @@ describe("the packet layer over a faulty network", () => {
     expect(stats.dropped.malformed).toBe(0);
   });
 
-  it("R28: the window reopens once the network heals, whatever was lost", () => {
+  it("R28: the window reopens once the network heals, whatever was lost", async () => {
     const link = fc.record({ loss: fc.constantFrom(0.05, 0.5, 1), reorder: fc.constantFrom(0, 0.3) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(), link, fc.boolean(), (seed, faults, watched) => {
         const { clock, network, node } = sim(seed, {}, { maxPayloadBytes: 4_000 });
         const limits = { windowBytes: 10_000, minWindowBytes: 10_000 };
@@ -335,13 +335,13 @@ describe("the packet layer over a faulty network", () => {
     expect(a.got).toEqual(["x2:two", "x2:0", "x2:1", "x2:2"]);
   });
 
-  it("counts random bytes on its subjects and keeps working", () => {
+  it("counts random bytes on its subjects and keeps working", async () => {
     const { clock, network, node } = sim(1);
     const b = node("2");
     const noise = network.wire("noise");
     clock.advance(1);
     let sent = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
         if (((bytes[1] ?? 0) & 8) !== 0) return;
         sent++;

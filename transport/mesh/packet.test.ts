@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Channel } from "../transport.ts";
 import {
@@ -41,8 +41,8 @@ function packetOf(of: Numbers, messages: readonly [Channel, Uint8Array][], known
 }
 
 describe("a packet", () => {
-  it("round-trips", () => {
-    fc.assert(
+  it("round-trips", async () => {
+    await fc.assert(
       fc.property(numbers, fc.array(message), fc.constantFrom("", "b12"), (of, messages, knownBoot) => {
         const packet = packetOf(of, messages, knownBoot);
         const header = reader.read(packet);
@@ -63,8 +63,8 @@ describe("a packet", () => {
     expect(seen).toBe(messagesMax);
   });
 
-  it("of random bytes never throws and is never accepted", () => {
-    fc.assert(
+  it("of random bytes never throws and is never accepted", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         expect(reader.read(asBuffer(bytes))).toHaveProperty("fault");
         readMessages(asBuffer(bytes), 0, () => {});
@@ -72,8 +72,8 @@ describe("a packet", () => {
     );
   });
 
-  it("never throws with any byte changed or when truncated anywhere", () => {
-    fc.assert(
+  it("never throws with any byte changed or when truncated anywhere", async () => {
+    await fc.assert(
       fc.property(
         numbers,
         fc.array(message, { maxLength: 4 }),
@@ -126,13 +126,13 @@ describe("fragments", () => {
     ]);
   };
 
-  it("are reassembled in any order, with duplicates", () => {
+  it("are reassembled in any order, with duplicates", async () => {
     const whole = fc.uint8Array({ minLength: 1, maxLength: 300 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         whole,
         fc.integer({ min: 1, max: 50 }),
-        fc.infiniteStream(fc.nat()),
+        fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }),
         (bytes, step, draws) => {
           const reassembly = new Reassembly();
           const left = pieces(asBuffer(bytes), step);

@@ -61,7 +61,7 @@ export class ServerSelector {
     this.#options = options;
     const { servers, random } = options;
     // Shuffled, so that the processes that leave one server do not gather on another.
-    for (const left = [...servers]; left.length > 0; )
+    for (const left = [...servers]; left.length > 0;)
       for (const server of left.splice(random.below(left.length), 1)) this.#queue.add(server);
     options.wire.onClose(() => this.#close());
     if (this.#queue.size > 1) this.#schedule();

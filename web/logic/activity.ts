@@ -22,8 +22,7 @@ export function isolatedIndexes(column: ArrayLike<number | null | undefined>): n
 }
 
 export type Field =
-  | Exclude<keyof ActivitySample, "at_ms" | "resources">
-  | keyof NonNullable<ActivitySample["resources"]>;
+  Exclude<keyof ActivitySample, "at_ms" | "resources"> | keyof NonNullable<ActivitySample["resources"]>;
 
 /**
  * Times in seconds, then one column per field. A missing interval is null, so that a chart shows a gap.

@@ -57,7 +57,7 @@ export function loadsOf(
 /** The index of the shard that holds an encoded key. */
 function indexOfKey(shards: readonly Pick<MapShard, "start">[], key: string): number {
   let low = 0;
-  for (let high = shards.length - 1; low < high; ) {
+  for (let high = shards.length - 1; low < high;) {
     const middle = Math.ceil((low + high) / 2);
     if ((shards[middle]?.start ?? "") <= key) low = middle;
     else high = middle - 1;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { HistoryError } from "../api/history-error.ts";
 import type { Content, UndoPage } from "../api/types.ts";
@@ -37,7 +37,7 @@ describe("a diff", () => {
       : diff;
   };
 
-  it("has both sides, and the fewest edits", () => {
+  it("has both sides, and the fewest edits", async () => {
     const commonOf = (a: string[], b: string[]): number => {
       let row: number[] = [];
       for (const line of a) {
@@ -49,7 +49,7 @@ describe("a diff", () => {
       return row.at(-1) ?? 0;
     };
     const side = fc.array(fc.constantFrom("a", "b", "c", ""), { maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(side, side, (a, b) => {
         const lines = diffLines(a, b) ?? [];
         const without = (kind: string): string[] =>

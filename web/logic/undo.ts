@@ -132,7 +132,7 @@ export async function runPages(
   report: (progress: Progress) => void,
   pause: (ms: number) => Promise<void> = (ms) => new Promise((resume) => setTimeout(resume, ms)),
 ): Promise<void> {
-  for (let tally = from, failures = 0; ; ) {
+  for (let tally = from, failures = 0; ;) {
     const cursor = tally.last?.cursor;
     if (cursor === null || stop.aborted)
       return report({ state: cursor === null ? "done" : "stopped", tally });

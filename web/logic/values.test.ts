@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { boundText, prefixSteps, rangeText, visible } from "./keys.ts";
 import {
@@ -26,13 +26,13 @@ it.each([
   expect(formatsOf(utf8(text), contentType)[0]).toBe(format);
 });
 
-it("saving an unchanged draft stores the same bytes", () => {
+it("saving an unchanged draft stores the same bytes", async () => {
   const values = fc.oneof(
     fc.uint8Array(),
     fc.string({ unit: fc.constantFrom(..."a é😀\r\n\t\0\ufeff") }).map(utf8),
     fc.json().map(utf8),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(values, (value) => {
       for (const format of formatsOf(value, "application/json"))
         expect(encodeDraft(draftOf(value, format), format)).toEqual(value);

@@ -197,7 +197,7 @@ class Experiment {
   /** Runs the load, and logs what placement does. @returns the number of its operations */
   async #observe(forMs: number): Promise<number> {
     let count = 0;
-    for (const endMs = performance.now() + forMs; performance.now() + roundMs / 2 < endMs; ) {
+    for (const endMs = performance.now() + forMs; performance.now() + roundMs / 2 < endMs;) {
       const [{ perSecond, shares }, nodes] = await Promise.all([
         this.#load(roundMs),
         this.#kv.admin.listNodes(),

@@ -31,7 +31,7 @@ export class Mover {
 
   /** Polls as the other phases do, so that the cost of polling is subtracted with the rest. */
   async idle(ms: number): Promise<void> {
-    for (const endMs = performance.now() + ms; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + ms; performance.now() < endMs;) {
       await this.#metrics("n1");
       await delay(polling.everyMs);
     }

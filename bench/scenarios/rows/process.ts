@@ -33,7 +33,7 @@ async function fill({ keyspace, rows, valueBytes }: Fill): Promise<void> {
   );
   const engine = open();
   const write = promisify(engine.write.bind(engine));
-  for (let row = 0; row < rows; ) {
+  for (let row = 0; row < rows;) {
     const batch = engine.batch();
     for (const end = Math.min(rows, row + batchRows); row < end; row++)
       batch.put(

@@ -17,12 +17,11 @@ interface Software {
   readonly advice: string;
 }
 
-const nodeRequiredMin = "20.19";
 const node: Software = {
   name: "Node",
   sample: /^kvorum_process_nodejs_info\{version="([\w.+-]+)"\}/m,
-  advisedMin: "22",
-  advice: "it is supported, but gets no security updates: prefer Node 22 or newer",
+  advisedMin: "26",
+  advice: "this release needs Node 26 or newer",
 };
 const nats: Software = {
   name: "nats-server",
@@ -35,27 +34,24 @@ function isBefore(version: string, other: string): boolean {
   return version.localeCompare(other, "en", { numeric: true }) < 0;
 }
 
-/** Whether a version on this machine gets a warning. */
-type NeedsAdvice = (software: Software, version: string) => boolean;
+/** Whether a version of nats-server on this machine gets a warning. */
+type NeedsAdvice = (version: string) => boolean;
 
 /**
- * A version that a server uses too gets its warning from `serverVersionFindings`.
+ * A nats-server whose version a server uses too gets its warning from `serverVersionFindings`.
  * @param isDevelopment - a development cluster gets no advice, because it runs on whatever is installed
  */
 export function machineVersionFindings(scrapes: readonly Scrape[], isDevelopment: boolean): Finding[] {
-  const needsAdvice: NeedsAdvice = ({ sample, advisedMin }, version) =>
+  const needsAdvice: NeedsAdvice = (version) =>
     !isDevelopment &&
-    isBefore(version, advisedMin) &&
-    !scrapes.some(({ metrics }) => sample.exec(metrics)?.[1] === version);
-  return [nodeFinding(process.versions.node, needsAdvice), natsFinding(needsAdvice)];
+    isBefore(version, nats.advisedMin) &&
+    !scrapes.some(({ metrics }) => nats.sample.exec(metrics)?.[1] === version);
+  return [nodeFinding(process.versions.node), natsFinding(needsAdvice)];
 }
 
-function nodeFinding(version: string, needsAdvice: NeedsAdvice): Finding {
-  const check = "node";
-  const detail = `${version} (${nodeRequiredMin} or newer is required)`;
-  if (isBefore(version, nodeRequiredMin)) return { check, verdict: "failed", detail };
-  if (!needsAdvice(node, version)) return { check, verdict: "ok", detail };
-  return { check, verdict: "warning", detail: `${version} on this machine: ${node.advice}` };
+function nodeFinding(version: string): Finding {
+  const detail = `${version} (${node.advisedMin} or newer is required)`;
+  return { check: "node", verdict: isBefore(version, node.advisedMin) ? "failed" : "ok", detail };
 }
 
 function natsFinding(needsAdvice: NeedsAdvice): Finding {
@@ -66,7 +62,7 @@ function natsFinding(needsAdvice: NeedsAdvice): Finding {
   try {
     const text = execFileSync(path, ["--version"], { encoding: "utf8", timeout: 5000 }).trim();
     const [version] = /\d+\.\d+\.\d+/.exec(text) ?? [];
-    if (version === undefined || !needsAdvice(nats, version))
+    if (version === undefined || !needsAdvice(version))
       return { check, verdict: "ok", detail: `${path} ${text}` };
     return { check, verdict: "warning", detail: `${path} ${text} on this machine: ${nats.advice}` };
   } catch (error) {

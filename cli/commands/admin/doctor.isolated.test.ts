@@ -101,23 +101,26 @@ it("warns of a missing archive", async () => {
 });
 
 it.each([
-  ["20.19.0", "2.9.10", 2],
-  ["20.20.2", "2.10.26", 2],
-  ["22.0.0", "2.10.27", 0],
-  ["100.0.0", "2.11.0", 0],
-])("judges Node %s and nats-server %s, here and at the servers, once each", async (node, nats, count) => {
-  install(node, nats);
-  const expected = (...texts: string[]): unknown[] =>
-    texts.slice(0, count).map((text) => expect.stringContaining(text));
-  expect(await warningsOf({ metrics: versions("24.0.0", "2.12.0") }, () => true)).toEqual(
-    expected(`node: ${node} on this machine`, `v${nats} on this machine`),
+  ["2.9.10", 1],
+  ["2.10.26", 1],
+  ["2.10.27", 0],
+  ["2.11.0", 0],
+])("judges nats-server %s, here and at the servers, once", async (nats, count) => {
+  install("26.0.0", nats);
+  const expected = (text: string): unknown[] => Array(count).fill(expect.stringContaining(text));
+  expect(await warningsOf({ metrics: versions("26.0.0", "2.12.0") }, () => true)).toEqual(
+    expected(`v${nats} on this machine`),
   );
-  expect(await warningsOf({ metrics: versions(node, nats) }, () => true)).toEqual(
-    expected(
-      `versions: Node ${node}, used by 127.0.0.1:`,
-      `versions: nats-server ${nats}, used by 127.0.0.1:`,
-    ),
+  expect(await warningsOf({ metrics: versions("100.0.0", nats) }, () => true)).toEqual(
+    expected(`versions: nats-server ${nats}, used by 127.0.0.1:`),
   );
+});
+
+it("warns of a server whose Node is too old for this release", async () => {
+  install("26.0.0", "2.12.0");
+  expect(await warningsOf({ metrics: versions("24.16.0", "2.12.0") }, () => true)).toEqual([
+    expect.stringMatching(/^versions: Node 24.16.0, used by .*: this release needs Node 26 or newer$/),
+  ]);
 });
 
 it("does not warn of spare cores, but of other empty nodes", async () => {
@@ -127,12 +130,12 @@ it("does not warn of spare cores, but of other empty nodes", async () => {
 });
 
 it("is quiet on a development cluster, but not on a deployment with its name", async () => {
-  install("20.20.2", "2.9.10");
+  install("26.0.0", "2.9.10");
   const empty = [{ nodes: ["n1"], cause: "too_few_shards" }];
   const site = {
     cluster: { cluster: "dev", archives: [], empty_nodes: empty },
     keyspaces: [{ name: "default", replicas: 1 }],
-    metrics: versions("20.20.2", "2.9.10"),
+    metrics: versions("26.0.0", "2.9.10"),
   };
   expect(await warningsOf({ ...site, nodes: [{ name: "n1", http: "127.0.0.1:7401" }] }, () => true)).toEqual(
     [],

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { DirectoryStore, interruptible, segmentName } from "#backup";
 import { ArchiveFixture, type GivenRow, partLines } from "#backup/testing";
@@ -281,7 +281,7 @@ describe("--overwrite", () => {
     const within = (values: object, isIn: boolean) =>
       Object.fromEntries(Object.entries(values).filter(([key]) => key.startsWith("p/") === isIn));
     await fc.assert(
-      fc.asyncProperty(state, state, async (given, present) => {
+      fc.property(state, state, async (given, present: Record<string, string>) => {
         reset();
         const saved: Record<string, string> = { ...given, "p/b": "1" };
         for (const [key, value] of Object.entries(present)) store.set(key, value);

@@ -20,7 +20,7 @@ export async function finishPurge(
   const key = context.args[0];
   const path = pathOf(context, "scan");
   try {
-    for (let cursor = first; typeof cursor === "string"; ) {
+    for (let cursor = first; typeof cursor === "string";) {
       progress.advance(1);
       const query = { start: key, end: `${key}\0`, purge: "true", cursor };
       const page = await pager.page((defaultTimeoutMs) =>

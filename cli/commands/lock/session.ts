@@ -148,7 +148,7 @@ export class CommandSession {
 
   async #untilChildrenHaveExited(program: string, id: number): Promise<void> {
     let hasReported = false;
-    for (let pollMs = pollMsMin; isSessionRunning(id); ) {
+    for (let pollMs = pollMsMin; isSessionRunning(id);) {
       if (pollMs === pollMsMax && !hasReported) {
         this.report(`${plainText(program)} has exited; waiting for the other processes of its session ${id}`);
         hasReported = true;

@@ -100,7 +100,7 @@ it("pages through the failed jobs of all partitions, and retries and removes the
     content_type: expect.stringContaining("text/plain"),
   });
   const paged = [];
-  for (let more: string | undefined = ""; more !== undefined; ) {
+  for (let more: string | undefined = ""; more !== undefined;) {
     const page = await queues(`failed paged --json --limit 2 ${more}`);
     expect(rowsOf(page).length).toBeLessThanOrEqual(2);
     paged.push(...rowsOf(page));

@@ -205,7 +205,7 @@ function changing(action: keyof typeof changes): Action {
     progress.start(done, 0, "job");
     try {
       for await (const page of isAll ? failedIds(directory, name) : [given])
-        for (const ids = [...new Set(page)]; ids.length > 0; ) {
+        for (const ids = [...new Set(page)]; ids.length > 0;) {
           checkInterrupt();
           for (const result of await Promise.allSettled(ids.splice(0, concurrency).map(change)))
             if (result.status === "rejected") throw result.reason;

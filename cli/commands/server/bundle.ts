@@ -21,13 +21,6 @@ export async function loadServer(): Promise<Server> {
   const run = compileFunction(readFileSync(filename, "utf8"), ["exports", "require", "bundleUrl"], {
     filename,
   });
-  // This dependency has only ES modules, which Node 22 can require only from 22.12.
-  const encoding = await import("@exodus/bytes/encoding-lite.js");
-  const require = createRequire(filename);
-  run(
-    exports,
-    (name: string) => (name === "@exodus/bytes/encoding-lite.js" ? encoding : require(name)),
-    bundleUrl.href,
-  );
+  run(exports, createRequire(filename), bundleUrl.href);
   return exports as Server;
 }

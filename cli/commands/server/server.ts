@@ -3,6 +3,7 @@
  * @module
  */
 
+import { flushCompileCache } from "node:module";
 import { Socket } from "node:net";
 import { resolve as resolvePath } from "node:path";
 import type {
@@ -19,7 +20,6 @@ import { layoutOf } from "../../args/layout.ts";
 import type { Setting } from "../../args/setting.ts";
 import { isLoopback, pair, UsageError, type Values } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
-import { flushCompileCache } from "../../compile-cache.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { processCpu } from "../../machine/cpu.ts";
 import { sizeHeapForServer } from "../../machine/heap.ts";
@@ -215,6 +215,7 @@ function serve(
     start: async () => {
       server = await loadServer();
       server.setViolationHandler((error) => abort(error, "an assertion failed; stopping"));
+      // Node would otherwise write the cache at the exit, after the server has changed V8's flags.
       flushCompileCache();
       // After the change of a flag, V8 rejects all code caches, including those of Node's own modules.
       sizeHeapForServer(options.memoryBytes);

@@ -17,9 +17,9 @@ here=$(CDPATH='' cd -- "$(dirname -- "$0")" && pwd)
 [ $# = 0 ] || [ -f "$1" ] || fail "$1 does not exist"
 [ $# -gt 0 ] || [ -x /usr/local/bin/kvorum ] || fail "kvorum is not installed yet: pass its tarball"
 has systemctl || fail "this host has no systemd"
-{ has node && has npm; } || fail "install Node 20.19 or newer with npm, in /usr/bin or /usr/local/bin"
-node -e 'const [major, minor] = process.versions.node.split("."); process.exit(major * 1000 + +minor < 20019 ? 1 : 0)' ||
-  fail "Kvorum needs Node 20.19 or newer, and this host has $(node --version)"
+{ has node && has npm; } || fail "install Node 26 or newer with npm, in /usr/bin or /usr/local/bin"
+node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)' ||
+  fail "Kvorum needs Node 26 or newer, and this host has $(node --version)"
 has nats-server || has apt-get || fail "install nats-server 2.9 or newer"
 if systemctl is-active --quiet nats-server; then
   fail "nats-server.service is running, and Kvorum's own server needs its port: systemctl disable --now nats-server"

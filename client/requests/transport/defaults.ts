@@ -15,7 +15,7 @@ export const defaultSeams: Omit<Seams, "fetch"> = {
   nowMs: () => performance.now(),
   wallMs: () => Date.now(),
   after(delayMs, run, _isAwaited, isWeak) {
-    // A deadline may have passed. Node 24 prints a warning about a negative delay.
+    // A deadline may have passed. Node prints a warning about a negative delay.
     const timer = setTimeout(run, Math.max(0, Math.min(delayMs, delayMsMax)));
     // In a browser, a timer is a number.
     if (isWeak) (timer as { unref?(): void }).unref?.();

@@ -1,7 +1,6 @@
 /**
  * Sends requests through undici's global dispatcher, as `fetch` does, so that a program's proxy and TLS
- * options apply (ADR 99). That dispatcher may come from another version of undici, such as Node's own. The
- * handlers therefore have the methods that versions 6 and 7 both call.
+ * options apply (ADR 99).
  * @module
  */
 import type { Socket } from "node:net";
@@ -9,6 +8,9 @@ import { type Dispatcher, getGlobalDispatcher } from "undici";
 import type { HttpInit, HttpResponse } from "./http.ts";
 import { IncomingResponse } from "./incoming.ts";
 import { isUnconnected } from "./platform.ts";
+
+type Controller = Dispatcher.DispatchController;
+type Fields = Readonly<Record<string, string | string[] | undefined>>;
 
 /** A connection is not read while this much of its response is unread (R41). */
 const unreadBytesMax = 64 * 1024;
@@ -44,10 +46,10 @@ export function upgrade(
   onEnd: (result: Upgrade) => void,
 ): () => void {
   let hasEnded = false;
-  let abort: (() => void) | undefined;
+  let inFlight: Controller | undefined;
   const cancel = (): void => {
     hasEnded = true;
-    abort?.();
+    abort(inFlight);
   };
   const end = (result: Upgrade): void => {
     if (hasEnded) return;
@@ -57,24 +59,28 @@ export function upgrade(
   // An invalid request fails, and a mock responds, before `dispatch` returns.
   const endLater = (result: Upgrade): void => queueMicrotask(() => end(result));
   getGlobalDispatcher().dispatch(optionsOf(url, { method: "GET", headers, body: null }, protocol), {
-    onConnect(abortRequest) {
-      abort = abortRequest;
-      if (hasEnded) abort();
+    onRequestStart(controller) {
+      inFlight = controller;
+      if (hasEnded) abort(controller);
     },
-    onUpgrade(status, fields, socket) {
-      abort = undefined;
-      const isAccepted = new RawHeaders(fields ?? []).get("upgrade") === protocol;
+    onRequestUpgrade(_controller, status, fields, socket) {
+      inFlight = undefined;
+      const isAccepted = fields["upgrade"] === protocol;
       if (!isAccepted) socket.destroy();
       end(isAccepted ? { socket: socket as Socket } : { status });
     },
-    onHeaders(status) {
+    onResponseStart(controller, status) {
       endLater({ status });
-      abort?.();
-      return true;
+      abort(controller);
     },
-    onError: (error) => endLater({ error }),
+    onResponseError: (_controller, error) => endLater({ error }),
   });
   return cancel;
+}
+
+/** Closes the connection of a request that has not ended. */
+function abort(controller: Controller | undefined): void {
+  controller?.abort(new Error("the request was cancelled"));
 }
 
 function optionsOf(
@@ -108,70 +114,46 @@ function basicAuthorization({ username, password }: URL): string {
 }
 
 class DispatchedResponse extends IncomingResponse implements Dispatcher.DispatchHandler {
-  /** Closes the request's connection. It is set immediately before the request is written. */
-  #abort: (() => void) | undefined;
-  #resume: (() => void) | undefined;
+  /** It is set immediately before the request is written, and until the response is complete. */
+  #controller: Controller | undefined;
   #isCancelled = false;
   #unreadBytes = 0;
 
-  onConnect(abort: () => void): void {
-    this.#abort = abort;
+  onRequestStart(controller: Controller): void {
+    this.#controller = controller;
     // undici cannot withdraw a request that waits for its connection, but it does not write an aborted one.
-    if (this.#isCancelled) abort();
+    if (this.#isCancelled) abort(controller);
   }
 
-  onHeaders(status: number, fields: Buffer[], resume: () => void): boolean {
-    this.#resume = resume;
+  onResponseStart(_controller: Controller, status: number, fields: Fields): void {
     // An informational response precedes the final one.
-    if (status >= 200) this.begin(status, new RawHeaders(fields));
-    return true;
+    if (status >= 200) this.begin(status, { get: (name) => fields[name]?.toString() ?? null });
   }
 
-  /** @returns false to pause the connection */
-  onData(chunk: Buffer): boolean {
+  onResponseData(controller: Controller, chunk: Buffer): void {
     if (chunk.length > 0) this.push(chunk);
     this.#unreadBytes += chunk.length;
-    return this.#unreadBytes < unreadBytesMax;
+    if (this.#unreadBytes >= unreadBytesMax) controller.pause();
   }
 
-  onComplete(): void {
-    this.#resume = undefined;
+  onResponseEnd(): void {
+    this.#controller = undefined;
     this.complete();
   }
 
   /** A dispatcher that retries may have sent the request before it fails to connect (R24). */
-  onError(error: Error): void {
-    const wasResent = this.#abort !== undefined && isUnconnected(error);
+  onResponseError(_controller: Controller, error: Error): void {
+    const wasResent = this.#controller !== undefined && isUnconnected(error);
     this.fail(wasResent ? new Error(`the dispatcher could not resend the request: ${error.message}`) : error);
   }
 
   protected onRead(bytes: number): void {
-    const wasPaused = this.#unreadBytes >= unreadBytesMax;
     this.#unreadBytes -= bytes;
-    if (wasPaused && this.#unreadBytes < unreadBytesMax) this.#resume?.();
+    if (this.#unreadBytes < unreadBytesMax && this.#controller?.paused) this.#controller.resume();
   }
 
   protected onCancel(): void {
     this.#isCancelled = true;
-    this.#abort?.();
-  }
-}
-
-/** The headers of a response, as alternating names and values. Most are never read, so none is parsed. */
-class RawHeaders {
-  readonly #fields: readonly (Buffer | string)[];
-
-  constructor(fields: readonly (Buffer | string)[]) {
-    this.#fields = fields;
-  }
-
-  get(name: string): string | null {
-    const fields = this.#fields;
-    for (let at = 0; at < fields.length; at += 2) {
-      const field = fields[at];
-      if (field?.length === name.length && field.toString("latin1").toLowerCase() === name)
-        return fields[at + 1]?.toString("latin1").trim() ?? null;
-    }
-    return null;
+    abort(this.#controller);
   }
 }

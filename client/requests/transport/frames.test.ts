@@ -1,12 +1,12 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { encodeFrames, FrameReader } from "./frames.ts";
 
 const text = fc.oneof(fc.string(), fc.string({ unit: "grapheme" }));
 const frame = fc.record({ head: text.map((head) => `h${head}`), body: fc.oneof(text, fc.uint8Array()) });
 
-it("frames round-trip, however the stream is cut into chunks", () => {
-  fc.assert(
+it("frames round-trip, however the stream is cut into chunks", async () => {
+  await fc.assert(
     fc.property(
       fc.array(frame),
       fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }),

@@ -80,7 +80,6 @@ export function schemeAdvice(url: string, error: unknown): string | undefined {
 export interface AsyncStorage<T> {
   getStore(): T | undefined;
   run<R>(store: T, work: () => R): R;
-  disable(): void;
 }
 
 /** @returns undefined if the runtime has no `AsyncLocalStorage` */

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encode } from "#proto";
 import { MachineFixture } from "../../testing/machine-fixture.ts";
@@ -490,8 +490,8 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   ),
 );
 
-it("the same entries give the same rows, and a reload the same state (R38)", () => {
-  fc.assert(
+it("the same entries give the same rows, and a reload the same state (R38)", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.array(command, { maxLength: 3 }), fc.nat(1e6)), { maxLength: 20 }),
       (entries) => {

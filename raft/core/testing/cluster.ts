@@ -183,7 +183,7 @@ export class Cluster {
 
   /** Runs until no work and no messages remain. */
   settle(): void {
-    for (let moved = true; moved; ) {
+    for (let moved = true; moved;) {
       moved = false;
       for (const id of this.members.keys()) if (this.process(id)) moved = true;
       for (const id of this.members.keys()) if (this.deliver(id) > 0) moved = true;

@@ -68,7 +68,7 @@ export class Proposals {
       this.reject(done, core.leader === 0 ? "no_leader" : "not_leader");
       return;
     }
-    for (let from = 0; from < commands.length; ) {
+    for (let from = 0; from < commands.length;) {
       const taken = takeUpTo(commands, from, this.#entryBytesMax);
       from += taken.length;
       const done = taken.map((queued) => queued.done);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type EntryWaiter, Waiters } from "./waiters.ts";
 
@@ -37,12 +37,12 @@ describe("waiters", () => {
     expect(waiters.takeAll().map(at)).toEqual(["24@6"]);
   });
 
-  it("are each resolved once, correctly and promptly, for any terms", () => {
+  it("are each resolved once, correctly and promptly, for any terms", async () => {
     const waits = fc.array(fc.tuple(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 5 })), {
       maxLength: 12,
     });
     const rises = fc.array(fc.nat(2), { minLength: 12, maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(waits, rises, (list, steps) => {
         const waiters = new Waiters();
         const all = [...new Map(list.map(([i, t]) => [`${i}@${t}`, waiter(i, t)])).values()];

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Range } from "#storage";
 import { anyOverlap, overlap, subtract } from "./ranges.ts";
@@ -18,8 +18,8 @@ const holds = (r: Range, family: string, key: number): boolean =>
   r.family === family && (r.start[0] ?? 0) <= key && (r.end === undefined || key < (r.end[0] ?? 0));
 
 describe("ranges", () => {
-  it("subtract to exactly the keys that the other ranges do not contain (R34)", () => {
-    fc.assert(
+  it("subtract to exactly the keys that the other ranges do not contain (R34)", async () => {
+    await fc.assert(
       fc.property(range, fc.array(range, { maxLength: 4 }), (from, others) => {
         const left = subtract(from, others);
         for (let key = 0; key < 25; key++) {
@@ -31,8 +31,8 @@ describe("ranges", () => {
     );
   });
 
-  it("overlap if they share a key", () => {
-    fc.assert(
+  it("overlap if they share a key", async () => {
+    await fc.assert(
       fc.property(range, range, (a, b) => {
         const shared = Array.from({ length: 25 }, (_, key) => key).some(
           (key) => holds(a, a.family, key) && holds(b, a.family, key),

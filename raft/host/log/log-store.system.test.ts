@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { Entry } from "#raft/core";
 import { realClock, seededRandom, silentLogger } from "#runtime";
@@ -216,8 +216,8 @@ const anyOp: fc.Arbitrary<Op> = fc.oneof(
 );
 
 describe("after a crash at any write", () => {
-  it("the log is an earlier state, no older than the last sync (R2)", () => {
-    fc.assert(
+  it("the log is an earlier state, no older than the last sync (R2)", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(anyOp, fc.boolean()), { maxLength: 40 }),
         fc.constantFrom("none", "random", "all"),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encode, groupOfRow, groupRow } from "#proto";
 import {
@@ -25,8 +25,8 @@ const conf = fc.record({
 });
 
 describe("hard and applied states", () => {
-  it("round-trip, and decode from the older format", () => {
-    fc.assert(
+  it("round-trip, and decode from the older format", async () => {
+    await fc.assert(
       fc.property(natural, natural, natural, conf, (term, vote, index, members) => {
         const hard = { term, vote, commit: index };
         expect(readHardState(hardStateValue(hard))).toEqual(hard);
@@ -40,8 +40,8 @@ describe("hard and applied states", () => {
 });
 
 describe("row keys", () => {
-  it("sort by group, then by index, and decode to both", () => {
-    fc.assert(
+  it("sort by group, then by index, and decode to both", async () => {
+    await fc.assert(
       fc.property(natural, natural, natural, natural, (group, index, other, otherIndex) => {
         const order = Math.sign(group - other) || Math.sign(index - otherIndex);
         expect(Math.sign(Buffer.compare(entryRow(group, index), entryRow(other, otherIndex)))).toBe(order);

@@ -157,7 +157,7 @@ export function deleteLeftovers(engine: Engine, ranges: readonly Range[]): void 
   const leftovers = [...storedLeftovers(engine).values()].flat();
   const overlaps = leftovers.flatMap((range) => subtract(range, subtract(range, ranges)));
   for (const range of overlaps) {
-    for (let rest: Range | undefined = range; rest !== undefined; ) {
+    for (let rest: Range | undefined = range; rest !== undefined;) {
       const batch = engine.batch();
       rest = deleteSlice(engine, rest, defaultLimits.sliceRows, batch);
       engine.write(batch, { sync: false }, () => {});

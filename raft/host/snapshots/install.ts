@@ -68,7 +68,7 @@ export class Installs {
 
   #runAtOnce(group: GroupId): void {
     const next = this.#begin(group);
-    for (let work = next(); work() && !this.#parts.failStop.stopped; ) work = next();
+    for (let work = next(); work() && !this.#parts.failStop.stopped;) work = next();
   }
 
   #begin(group: GroupId): Slice {

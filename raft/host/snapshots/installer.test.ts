@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { encode } from "#proto";
 import { changesOf, PackedRows } from "#storage";
@@ -46,11 +46,11 @@ function install(stored: Rows, chunks: readonly Rows[], sliceRows: number, resta
   return { changes, fields: engine.scan(range(0, 99), { limit: 99 }).rows.map(([byte]) => byte) };
 }
 
-it("R4: an install leaves exactly the snapshot's rows in its ranges, in whichever order they were sent", () => {
+it("R4: an install leaves exactly the snapshot's rows in its ranges, in whichever order they were sent", async () => {
   const rows = (min: number, max: number) =>
     fc.array(fc.tuple(fc.integer({ min, max }), fc.nat(1)), { size: "medium", maxLength: 30 });
   const chunks = fc.array(fc.oneof(rows(10, 39), rows(10, 39).map(sorted)), { maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       rows(0, 45),
       chunks,

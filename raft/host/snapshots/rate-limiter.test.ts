@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
 import { noPressure } from "#storage";
@@ -23,12 +23,12 @@ function fixture(snapshotBytesPerS: number, resume = (): void => {}) {
   return { clock, harm, limits, limiter, pass };
 }
 
-it("never exceeds its limit by more than a burst and one chunk, for any delays", () => {
+it("never exceeds its limit by more than a burst and one chunk, for any delays", async () => {
   const step = fc.record({
     piece: fc.integer({ min: 1, max: 50_000 }),
     lateMs: fc.integer({ min: 0, max: 20 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 200 }), (steps) => {
       const limit = 100_000;
       let gone = 0;

@@ -114,7 +114,7 @@ export class ConsulService extends CompatService {
   /** Creates the keyspace, retrying until it succeeds, because the cluster may still be starting. */
   async #createKeyspace(): Promise<void> {
     const { clock, logger } = this.#backend;
-    for (let logged = ""; !this.#isClosed; ) {
+    for (let logged = ""; !this.#isClosed;) {
       try {
         await ensureKeyspace(
           this.#backend,

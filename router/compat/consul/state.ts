@@ -92,7 +92,7 @@ export async function readPages(
   const limit = Math.min(pageItemsMax, itemsMax + 1);
   const intent = { keyspace, ...spec, keysOnly, reverse: false, limit, maxBytes: pageBytesMax };
   const level = separator && new Level(range.start, separator, levelReadMin);
-  for (let rest: KeyRange | undefined = range; rest !== undefined && items.length <= itemsMax; ) {
+  for (let rest: KeyRange | undefined = range; rest !== undefined && items.length <= itemsMax;) {
     const next: Omit<ScanIntent, "timeoutMs"> = { ...intent, range: rest };
     const rows = await request.calls.scan(level?.narrow(next) ?? next);
     const page = level?.collapse(rows, next) ?? rows;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Command, CommandReader } from "./command-reader.ts";
 
@@ -40,15 +40,15 @@ const line = fc.array(fc.stringMatching(/^[A-Za-z0-9:]{1,9}$/), { maxLength: 4 }
   texts,
 }));
 
-it("parses the same commands however the input is split", () => {
-  fc.assert(
+it("parses the same commands however the input is split", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.oneof(array, line)),
-      fc.infiniteStream(fc.integer({ min: 1, max: 20 })),
+      fc.iterator(fc.integer({ min: 1, max: 20 }), { minLength: Number.POSITIVE_INFINITY }),
       (all, cuts) => {
         const bytes = Buffer.concat(all.map((one) => one.bytes));
         const chunks: Buffer[] = [];
-        for (let at = 0; at < bytes.length; ) {
+        for (let at = 0; at < bytes.length;) {
           const end = at + Number(cuts.next().value);
           chunks.push(bytes.subarray(at, end));
           at = end;
@@ -61,14 +61,14 @@ it("parses the same commands however the input is split", () => {
   );
 });
 
-it("arbitrary input yields commands or an error, within the memory limits", () => {
+it("arbitrary input yields commands or an error, within the memory limits", async () => {
   const pieces = fc.oneof(
     fc.uint8Array({ maxLength: 9 }).map((bytes) => Buffer.from(bytes)),
     fc
       .constantFrom("*1\r\n", "*3\r\n", "$3\r\n", "$99999\r\n", "\r\n", "*-1\r\n", "abc\r\n", '"')
       .map((t) => Buffer.from(t)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(pieces, { maxLength: 40 }), (chunks) => {
       const one = reader();
       const [split, whole] = [read(one, ...chunks), read(reader(), Buffer.concat(chunks))];

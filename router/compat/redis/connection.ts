@@ -60,7 +60,7 @@ export class Connection {
     );
     socket.setNoDelay(true);
     socket.setKeepAlive(true, 300_000);
-    socket.on("data", (chunk) => {
+    socket.on("data", (chunk: Buffer) => {
       this.#reader.push(chunk);
       this.#read();
     });

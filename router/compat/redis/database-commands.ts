@@ -182,7 +182,7 @@ function selectMatches(
   const found: Uint8Array[] = [];
   const items = page.values();
   const matchSlice = (): void => {
-    for (let steps = 0; steps < sliceSteps; ) {
+    for (let steps = 0; steps < sliceSteps;) {
       const key = items.next().value?.key;
       if (key === undefined) return done(found);
       if (glob.matches(key)) found.push(key);

@@ -8,7 +8,7 @@ import { Duplex } from "node:stream";
 import { setTimeout as pause } from "node:timers/promises";
 import { connect as connectSecurely } from "node:tls";
 import { fileURLToPath } from "node:url";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { encodeFrames, multiplexType } from "#client/shared";
 import { Accounts, type AuditLog } from "#router/routing";
@@ -68,7 +68,7 @@ type Talk = (pieces: readonly (string | Buffer)[], ends?: boolean) => Promise<st
 async function talkOver(socket: Socket, pieces: readonly (string | Buffer)[], ends = false): Promise<string> {
   const chunks: Buffer[] = [];
   const done = new Promise<void>((resolve, reject) => {
-    socket.on("data", (chunk) => {
+    socket.on("data", (chunk: Buffer) => {
       chunks.push(chunk);
       if (/Request-Id: last\r\n.*\r\n\r\n/s.test(Buffer.concat(chunks).toString("latin1"))) resolve();
     });
@@ -93,7 +93,7 @@ interface ParsedResponse {
 /** Splits the bytes into responses, with headers sorted and the values that vary between runs removed. */
 function responsesOf(text: string): ParsedResponse[] {
   const responses: ParsedResponse[] = [];
-  for (let rest = text; rest !== ""; ) {
+  for (let rest = text; rest !== "";) {
     const blank = rest.indexOf("\r\n\r\n");
     const [line = "", ...fields] = rest.slice(0, blank).split("\r\n");
     const own = /^Kvorum-Request-Id: ([0-9a-f]{8}-\w+)$/m.exec(rest.slice(0, blank))?.[1] ?? "none";
@@ -416,7 +416,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     const ids = want.map(({ fields }) => /Request-Id: (\w+)/.exec(fields.join("\n"))?.[1]);
     expect(ids).toEqual(["OWN", "b", "c", "d", "e", "f", "last"]);
     await fc.assert(
-      fc.asyncProperty(fc.uniqueArray(fc.nat(text.length - 1), { maxLength: 6 }), async (cuts) => {
+      fc.property(fc.uniqueArray(fc.nat(text.length - 1), { maxLength: 6 }), async (cuts) => {
         const at = [0, ...cuts.sort((a, b) => a - b), text.length];
         const pieces = at.slice(1).map((end, i) => text.slice(at[i], end));
         expect(responsesOf(await talk(pieces))).toEqual(want);
@@ -763,7 +763,7 @@ describe("DirectHead", () => {
     });
     let taken = 0;
     await fc.assert(
-      fc.asyncProperty(fc.array(edit, { maxLength: 4 }), async (edits) => {
+      fc.property(fc.array(edit, { maxLength: 4 }), async (edits) => {
         const text = edits.reduce(
           (now, { at, cut, put }) => now.slice(0, at) + put + now.slice(at + cut),
           plain,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { matchesRevision, parseDurationMs } from "#proto";
 import { Problem } from "../api/problem.ts";
@@ -33,8 +33,8 @@ function escapeKey(key: Uint8Array, all: boolean): string {
 describe("keys in URLs", () => {
   const keys = fc.uint8Array({ minLength: 1, maxLength: 60 });
 
-  it("any key survives the path, however much of it is escaped", () => {
-    fc.assert(
+  it("any key survives the path, however much of it is escaped", async () => {
+    await fc.assert(
       fc.property(keys, fc.boolean(), fc.boolean(), (key, all, upper) => {
         const text = upper
           ? escapeKey(key, all).replace(/%../g, (e) => e.toUpperCase())
@@ -46,8 +46,8 @@ describe("keys in URLs", () => {
     );
   });
 
-  it("any key survives the query", () => {
-    fc.assert(
+  it("any key survives the query", async () => {
+    await fc.assert(
       fc.property(keys, fc.boolean(), (key, plus) => {
         const text = escapeKey(key, true).replaceAll("%20", plus ? "+" : "%20");
         expect([...Query.parse(`key=${text}`, ["key"]).take("key")!]).toEqual([...key]);

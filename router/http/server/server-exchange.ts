@@ -165,8 +165,8 @@ export class ServerExchange extends Exchange implements ChunkedResponse, LongPol
 
   sendChunk(head: string, pieces: readonly Uint8Array[], isFinal: boolean): void {
     const { response } = this;
-    // The head shares a packet with the first chunk. The last chunk is not corked, because Node 22 and 24
-    // would send the end of the response ahead of it.
+    // The head shares a packet with the first chunk. The last chunk is not corked, because Node would
+    // send the end of the response ahead of it.
     if (!isFinal) response.cork();
     this.open(200, head);
     for (const piece of pieces) this.#write(piece);

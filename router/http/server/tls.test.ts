@@ -45,7 +45,7 @@ function dial(port: number, options: ConnectionOptions = {}): TLSSocket {
  */
 async function talk(socket: TLSSocket, text: string): Promise<string> {
   const chunks: Buffer[] = [];
-  socket.on("data", (chunk) => chunks.push(chunk));
+  socket.on("data", (chunk: Buffer) => chunks.push(chunk));
   socket.write(`${text}GET /healthz HTTP/1.1\r\n${host}Connection: close\r\n\r\n`);
   await new Promise((resolve) => socket.once("close", resolve));
   return Buffer.concat(chunks).toString("latin1");

@@ -272,7 +272,7 @@ export function rawRequest(port: number, text: string | Buffer): Promise<RawResp
       socket.destroy();
       resolve(response);
     };
-    socket.on("data", (chunk) => {
+    socket.on("data", (chunk: Buffer) => {
       chunks.push(chunk);
       // Joining a large body again for every chunk would take seconds.
       if (socket.bytesRead >= wantedBytes) finish();

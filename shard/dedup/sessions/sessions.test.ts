@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Attempt, escapeKey, keyspaceRow, metaTags } from "#proto";
 import type { Engine, OverlayBatch } from "#storage";
@@ -185,8 +185,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ kind: "exchange" as const }) },
 );
 
-it("rows depend only on the entries, and a duplicate is never applied (R22, R23, R38)", () => {
-  fc.assert(
+it("rows depend only on the entries, and a duplicate is never applied (R22, R23, R38)", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
       const steady = new Replica();
       const other = new Replica();

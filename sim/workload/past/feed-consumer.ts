@@ -89,7 +89,7 @@ export class FeedConsumer extends MovingWatch implements Feed {
     );
     if (opened.kind !== "opened") return undefined;
     const rows: [string, Row][] = [];
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const page = yield* wait<DumpPage>((done) => opened.dump.next(done));
       if (page.kind !== "page") return undefined;
       for (const { key, stored } of page.rows)

@@ -101,7 +101,7 @@ export class PastReader {
     const what = `scan ${keyspace} at ${micros}`;
     const [reverse, limit] = [random.chance(0.3), pickOne(random, [4, 1000, 1000, 1000])];
     const page = { keyspace, reverse, limit, maxBytes: 2 ** 20, keysOnly: false };
-    for (let range = { start: addressOf(all.start).key, end: addressOf(all.end).key }; ; ) {
+    for (let range = { start: addressOf(all.start).key, end: addressOf(all.end).key }; ;) {
       const intent = { ...page, range, ...this.#source(client, micros) };
       const outcome = yield* client.send<ScanOutcome>(
         what,

@@ -34,7 +34,7 @@ export function* runUndo(client: StoreClient, context: PastContext): Procedure<U
   const results: [string, string][] = [];
   let { untilMicros } = selection;
   let rest: UndoIntent["rest"];
-  for (let failures = 0; ; ) {
+  for (let failures = 0; ;) {
     const intent = { ...request, rest, budget, timeoutMs: plan.timeoutMs };
     const page: UndoOutcome | undefined = yield* client.send<UndoOutcome>(
       action,

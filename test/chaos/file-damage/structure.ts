@@ -73,7 +73,7 @@ function structuresByKind(name: string, content: Buffer): Structure[] {
 export function logHeaders(content: Buffer): Structure[] {
   const [blockBytes, bytes] = [32 * 1024, 7];
   const headers: Structure[] = [];
-  for (let offset = 0; offset + bytes <= content.length; ) {
+  for (let offset = 0; offset + bytes <= content.length;) {
     headers.push({ offset, bytes });
     offset += bytes + content.readUInt16LE(offset + 4);
     const leftBytes = blockBytes - (offset % blockBytes);
@@ -86,7 +86,7 @@ export function logHeaders(content: Buffer): Structure[] {
 function blobHeaders(content: Buffer): Structure[] {
   const bytes = 32;
   const headers: Structure[] = [{ offset: 0, bytes: 30 }];
-  for (let offset = 30; offset + bytes <= content.length; ) {
+  for (let offset = 30; offset + bytes <= content.length;) {
     headers.push({ offset, bytes });
     offset += bytes + Number(content.readBigUInt64LE(offset) + content.readBigUInt64LE(offset + 8));
   }
@@ -116,7 +116,7 @@ function journalHeaders(name: string, content: Buffer): Structure[] {
   const id = readFileName(basename(name));
   const page = pageOf(content);
   const headers: Structure[] = [];
-  for (let offset = 0; id !== undefined; ) {
+  for (let offset = 0; id !== undefined;) {
     const header = readRecordHeader(page, offset, id);
     if (header === undefined) break;
     headers.push({ offset, bytes: recordHeaderBytes });

@@ -25,7 +25,7 @@ export function raw(
       if (parts.length > 0) resolve(parse(Buffer.concat(parts)));
       else reject(error);
     });
-    socket.on("data", (part) => parts.push(part));
+    socket.on("data", (part: Buffer) => parts.push(part));
     socket.once("end", () => resolve(parse(Buffer.concat(parts))));
     socket.write([...head, "Connection: close", "", ""].join("\r\n"), "latin1");
     if (body.length > 0) socket.write(body);

@@ -11,15 +11,12 @@ import { devFlags } from "./dev-flags.ts";
 
 const pnpm = "pnpm@12.31.0";
 
-/** Yarn 1 rejects a package that declares a newer Node, as @nats-io/nuid and cookie do. */
-const ignoreEngines = process.versions.node.startsWith("20.") ? ["--ignore-engines"] : [];
-
 /** Besides npm. `mark` is a file that shows how the manager has installed. */
 const managers = [
-  { spec: pnpm, command: "pnpm", mark: "node_modules/.pnpm", flags: [] },
-  { spec: "yarn@1.22.22", command: "yarn", mark: "node_modules/.yarn-integrity", flags: ignoreEngines },
-  { spec: "@yarnpkg/cli-dist@4.19.0", command: "yarn", mark: ".pnp.cjs", flags: [] },
-  { spec: "bun@1.5.0", command: "bun", mark: "bun.lock", flags: [] },
+  { spec: pnpm, command: "pnpm", mark: "node_modules/.pnpm" },
+  { spec: "yarn@1.22.22", command: "yarn", mark: "node_modules/.yarn-integrity" },
+  { spec: "@yarnpkg/cli-dist@4.19.0", command: "yarn", mark: ".pnp.cjs" },
+  { spec: "bun@1.5.0", command: "bun", mark: "bun.lock" },
 ];
 
 /** Uses the command, the pages and both forms of the client, and loads the exports that need no peer. */
@@ -65,11 +62,8 @@ export async function* installFromTarball(scope: Scope): AsyncIterable<string> {
   await installAndUse(scope, "npm", [...noRegistry, await withDependencies(scope, tarball)]);
   yield "npm without a registry, from a tarball that contains its dependencies";
 
-  for (const { spec, command, mark, flags } of managers) {
-    const { folder } = await installAndUse(scope, await installTool(scope, spec, command), [
-      ...flags,
-      ...specs,
-    ]);
+  for (const { spec, command, mark } of managers) {
+    const { folder } = await installAndUse(scope, await installTool(scope, spec, command), specs);
     assert.ok(existsSync(join(folder, mark)), `${spec} writes ${mark}`);
     yield spec;
   }

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Scope } from "../../support/launcher/scope.ts";
 import { packTarball, UserProject } from "../../support/launcher/user-project.ts";
 
-const tools = ["jest@30.5.2", "mocha@12.0.3", "vitest@4.1.12", "bun@1.5.0"];
+const tools = ["jest@30.5.2", "mocha@12.0.3", "vitest@5.1.2", "bun@1.5.0"];
 
 /** The runners' default limits of a few seconds would assert the speed of the machine. */
 const limitMs = 120_000;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import type { TxnOp } from "#proto";
 import { KeyScheduler, type Task } from "./sequence.ts";
@@ -9,13 +9,13 @@ const op: fc.Arbitrary<TxnOp> = fc.record({
 });
 const ops = fc.array(fc.option(op, { nil: undefined }), { maxLength: 40 });
 
-it("runs every step once, in order per key, and within the limit on concurrent reads", () => {
-  fc.assert(
+it("runs every step once, in order per key, and within the limit on concurrent reads", async () => {
+  await fc.assert(
     fc.property(
       ops,
       fc.boolean(),
       fc.integer({ min: 1, max: 4 }),
-      fc.infiniteStream(fc.nat()),
+      fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }),
       (all, joins, readsMax, choices) => {
         const open: Task<number>[] = [];
         const done: number[] = [];

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import type { ScannedItem } from "#router/routing";
 import { base64OfBytes, jsonOfBytes } from "../../request/byte-values.ts";
@@ -23,7 +23,7 @@ it("writes each byte, at each position of a word, as JSON.stringify does (R40)",
   expectJson(items, { keysOnly: false, isBase64: false });
 });
 
-it("writes any items as JSON.stringify does, however much their escapes add (R40)", () => {
+it("writes any items as JSON.stringify does, however much their escapes add (R40)", async () => {
   const text = fc.oneof(fc.string({ unit: "binary" }), fc.string({ unit: "binary-ascii", size: "large" }));
   const bytes = fc.oneof(
     fc.uint8Array({ size: "medium" }),
@@ -39,5 +39,5 @@ it("writes any items as JSON.stringify does, however much their escapes add (R40
     { requiredKeys: ["value", "revision", "contentType"] },
   );
   const format = fc.record({ keysOnly: fc.boolean(), isBase64: fc.boolean() });
-  fc.assert(fc.property(fc.array(fc.record({ key: bytes, stored })), format, expectJson));
+  await fc.assert(fc.property(fc.array(fc.record({ key: bytes, stored })), format, expectJson));
 });

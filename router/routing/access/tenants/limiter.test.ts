@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { wholeRate } from "#proto";
 import { VirtualClock } from "#runtime";
@@ -30,9 +30,9 @@ function limiterOf(rates: Rates) {
 }
 
 describe("R85: a limiter", () => {
-  it("passes a request of any size, and says exactly when the next one passes", () => {
+  it("passes a request of any size, and says exactly when the next one passes", async () => {
     const sizes = fc.integer({ min: 1, max: 1_000_000 });
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, sizes, (bytesPerS, excess) => {
         const { clock, admit } = limiterOf({ bytesPerS });
         expect(admit(bytesPerS + excess)).toBeUndefined();
@@ -89,8 +89,8 @@ describe("R85: a limiter", () => {
   });
 });
 
-it("R85: the parts of a rate are positive, and add up to it", () => {
-  fc.assert(
+it("R85: the parts of a rate are positive, and add up to it", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.integer({ min: 0, max: wholeRate }), { minLength: 1, maxLength: 30 }),
       (demands) => {

@@ -1,10 +1,10 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { seededRandom } from "#runtime";
 import { RouterSession } from "./router-session.ts";
 
-it("R23: the lowest unanswered number is the least that is open, or the next one", () => {
-  fc.assert(
+it("R23: the lowest unanswered number is the least that is open, or the next one", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.option(fc.nat(20)), { maxLength: 100 }), (steps) => {
       const session = new RouterSession(seededRandom(1));
       const open: number[] = [];

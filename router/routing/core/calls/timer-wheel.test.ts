@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it, vi } from "vitest";
 import { VirtualClock } from "#runtime";
 import { TimerWheel, WheelTimer } from "./timer-wheel.ts";
@@ -12,13 +12,13 @@ class TestTimer extends WheelTimer {
   }
 }
 
-it("runs every timer once, never early and at most a tick late, whatever was set and cleared", () => {
+it("runs every timer once, never early and at most a tick late, whatever was set and cleared", async () => {
   const action = fc.record({
     waitMs: fc.integer({ min: 0, max: 400 }),
     delayMs: fc.integer({ min: 0, max: 30_000 }),
     cleared: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
       const clock = new VirtualClock();
       const wheel = new TimerWheel(clock);

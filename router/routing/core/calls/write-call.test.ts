@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Outcome, PlainOperation, WriteResult } from "#proto";
 import { seededRandom } from "#runtime";
@@ -482,7 +482,7 @@ describe("outcomes (R24)", () => {
     expect(failure(write(fixture))).toEqual({ code: "unavailable", outcome: "not_applied" });
   });
 
-  it("R24: under any mix of rejections, losses and false leader hints, not_applied is always true", () => {
+  it("R24: under any mix of rejections, losses and false leader hints, not_applied is always true", async () => {
     const kinds = fc.constantFrom(
       "not_leader",
       "hint",
@@ -495,7 +495,7 @@ describe("outcomes (R24)", () => {
       "apply_late",
       "put",
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(kinds, { minLength: 1, maxLength: 30 }), fc.nat(), (script, seed) => {
         const fixture = new Fixture();
         const random = seededRandom(seed);

@@ -75,7 +75,7 @@ export class KeyspaceLookup {
    */
   *catchUp(isMissing: () => boolean, deadlineMs: number): Procedure<Rejection | undefined> {
     const { cache, clock } = this.#context;
-    for (let askedAtMs = clock.nowMs(); isMissing(); ) {
+    for (let askedAtMs = clock.nowMs(); isMissing();) {
       const listing = this.#list.currentAt(askedAtMs);
       if (listing?.kind === "failed")
         return unavailable(`the keyspace cannot be looked up: ${listing.detail}`);

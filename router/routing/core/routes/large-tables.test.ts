@@ -1,5 +1,5 @@
 // @module-tag slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { noBytes, type Route, routePageBytes, routesMethod, type ShardDescriptor } from "#proto";
 import { Fixture, keyspace, shard, table } from "../../testing/fixture.ts";
@@ -84,7 +84,7 @@ it("a split reads only a few of 10,000 descriptors, and its child inherits the c
   expect(router.cache.shard(7_002)?.clockMicros).toBe(5);
 });
 
-it("the map equals a sorted list after any replacement of ranges", () => {
+it("the map equals a sorted list after any replacement of ranges", async () => {
   const change = fc.tuple(fc.nat(units - 1), fc.integer({ min: 1, max: 6_000 }));
   const property = fc.property(fc.array(change), (changes) => {
     const map = mapOf(tiling(1_000).reverse());
@@ -104,7 +104,7 @@ it("the map equals a sorted list after any replacement of ranges", () => {
     expect(expected.map(({ to }) => routes.find(keyOf(to - 1))?.shard.id)).toEqual(ids);
     expect(map.size).toBe(ids.length);
   });
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });
 
 it("R28: a large table arrives in pages, with the version of the first, and is then not sent again", () => {

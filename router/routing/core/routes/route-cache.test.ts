@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   noBytes,
@@ -220,9 +220,9 @@ describe("fetching", () => {
 });
 
 describe("lookup", () => {
-  it("finds the shard of every key in any tiling, and in none outside", () => {
+  it("finds the shard of every key in any tiling, and in none outside", async () => {
     const cuts = fc.uniqueArray(fc.integer({ min: 1, max: 255 }), { maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(cuts, fc.uint8Array({ minLength: 1, maxLength: 6 }), (inner, key) => {
         const bounds = [0, ...inner.sort((a, b) => a - b), 256];
         const shards = bounds.slice(0, -1).map((slot, i) => shard(i + 1, slot, bounds[i + 1] ?? 256));
@@ -241,22 +241,26 @@ describe("lookup", () => {
     );
   });
 
-  it("the newest state wins, in whatever order splits and merges arrive", () => {
-    fc.assert(
-      fc.property(fc.array(fc.nat(1_000), { maxLength: 25 }), fc.infiniteStream(fc.nat()), (steps, draws) => {
-        const received = historyOf(steps);
-        const final = received.at(-1)!;
-        const reported = received.flat();
-        // Deliver the states in any order, with duplicates. The final state always arrives at some point.
-        const order = reported
-          .map((s) => ({ s, rank: draws.next().value ?? 0 }))
-          .sort((a, b) => a.rank - b.rank);
-        const map = new RouteMap();
-        map.setKeyspaces([keyspace]);
-        for (const { s } of order) map.learn([s]);
-        for (const s of final) map.learn([s]);
-        expect(map.keyspace("default")!.sorted.map((entry) => entry.shard)).toEqual(final);
-      }),
+  it("the newest state wins, in whatever order splits and merges arrive", async () => {
+    await fc.assert(
+      fc.property(
+        fc.array(fc.nat(1_000), { maxLength: 25 }),
+        fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }),
+        (steps, draws) => {
+          const received = historyOf(steps);
+          const final = received.at(-1)!;
+          const reported = received.flat();
+          // Deliver the states in any order, with duplicates. The final state always arrives at some point.
+          const order = reported
+            .map((s) => ({ s, rank: draws.next().value ?? 0 }))
+            .sort((a, b) => a.rank - b.rank);
+          const map = new RouteMap();
+          map.setKeyspaces([keyspace]);
+          for (const { s } of order) map.learn([s]);
+          for (const s of final) map.learn([s]);
+          expect(map.keyspace("default")!.sorted.map((entry) => entry.shard)).toEqual(final);
+        },
+      ),
     );
   });
 });

@@ -53,7 +53,7 @@ function* raiseRange(
 ): Procedure {
   const keys = keyspace.descriptor.partition === "hash" ? allKeys : undefined;
   const nothing = { order: "time", sinceMicros: timeMicrosMax, rows: "none", limit: 1 } as const;
-  for (let key: Uint8Array | undefined = start; key !== undefined; ) {
+  for (let key: Uint8Array | undefined = start; key !== undefined;) {
     const params = { ...nothing, from: { key }, end, keys, afterKey: undefined, at: revision, isFloor: true };
     const leftMs = deadlineMs - context.clock.nowMs();
     const slice: SliceOutcome = yield* wait<SliceOutcome>((done) =>

@@ -209,7 +209,7 @@ export class Listing {
       ? { at: position.micros, afterKey: position.key }
       : { at: this.#intent.untilMicros };
     for (let shard = shards.pop(); shard !== undefined; shard = shards.pop()) {
-      for (let from: SliceStart | undefined = { key: shard.start }; from !== undefined; ) {
+      for (let from: SliceStart | undefined = { key: shard.start }; from !== undefined;) {
         if (this.#failure !== undefined || this.#stop !== undefined) return;
         const leftMs = this.#deadlineMs - this.#context.clock.nowMs();
         const since = this.#horizon && { sinceMicros: this.#horizon.micros };

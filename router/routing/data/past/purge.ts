@@ -67,7 +67,7 @@ export function* purge(
   // `from` comes from a client's cursor, which must not reach other keys.
   let start = laterKey(from, span.start);
   let untilMicros = equalBytes(start, from) ? earlierMicros : undefined;
-  for (let hasProgress = false; ; ) {
+  for (let hasProgress = false; ;) {
     const fenced = fenceFailure(context.cache);
     if (fenced !== undefined) return hasProgress ? { kind: "purged", rest: start, untilMicros } : fenced;
     const slice = { span: { ...span, start }, inSlots, untilMicros };

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   compareBytes,
@@ -109,13 +109,13 @@ const bound = fc.oneof(fc.constant(noBytes), key);
 const slots = 16;
 
 describe("merged pages contain each key of the range once, in order", () => {
-  it.each<KeyspaceDescriptor["partition"]>(["hash", "range"])("in a %s keyspace", (partition) => {
+  it.each<KeyspaceDescriptor["partition"]>(["hash", "range"])("in a %s keyspace", async (partition) => {
     const keyspace: KeyspaceDescriptor = { id: 1, name: "k", partition, slots, replicas: 3 };
     const boundary = partition === "hash" ? fc.integer({ min: 1, max: slots - 1 }).map(slotBoundary) : key;
     const boundaries = fc
       .uniqueArray(boundary, { maxLength: 12, selector: hex })
       .map((list) => [noBytes, ...list.sort(compareBytes)]);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.uniqueArray(key, { maxLength: 60, selector: hex }),
         fc.array(boundaries, { minLength: 1, maxLength: 4 }),

@@ -45,8 +45,7 @@ export interface SnapshotRequest extends TimedRequest {
 export type RenewOutcome = { readonly kind: "renewed"; readonly expiresMs: number } | Failure;
 export type CloseOutcome = { readonly kind: "closed"; readonly existed: boolean } | Failure;
 export type ListOutcome =
-  | { readonly kind: "listed"; readonly snapshots: readonly ListedSnapshot[] }
-  | Failure;
+  { readonly kind: "listed"; readonly snapshots: readonly ListedSnapshot[] } | Failure;
 
 /** What the router provides. */
 export interface SnapshotsOptions {

@@ -172,7 +172,7 @@ function placeRange(
   if (isEmptyRange(range)) return true;
   const whole = countedRange(keyspace, range);
   if (isEmptyRange(whole)) return true;
-  for (let { start } = whole; ; ) {
+  for (let { start } = whole; ;) {
     const part = partAt(start);
     if (part === undefined) return false;
     const { end } = part.route.shard;

@@ -1,5 +1,5 @@
 // @module-tag slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import {
   changesMethod,
@@ -230,7 +230,7 @@ it("a feed narrows its poll at a split, also if the same route table names a new
   expect(clients.map(keysOf)).toEqual([["a"], ["z"]]);
 });
 
-it("R27: watches of different prefixes that share feeds each get exactly their changes", () => {
+it("R27: watches of different prefixes that share feeds each get exactly their changes", async () => {
   const keys = ["a", "aa", "ab", "b", "ba", "c", "ca", "d"];
   const step = fc.record({
     kind: fc.constantFrom(
@@ -281,7 +281,7 @@ it("R27: watches of different prefixes that share feeds each get exactly their c
       expect([...earlier, ...revisionsOf(client)].sort()).toEqual(own.map(({ revision }) => revision).sort());
     }
   });
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });
 
 it("a feed narrows its poll after a subscriber has left", () => {

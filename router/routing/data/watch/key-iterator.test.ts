@@ -1,5 +1,5 @@
 // @module-tag slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   compareBytes,
@@ -61,10 +61,10 @@ function answer(rows: readonly Uint8Array[], params: PageParams, boundary: Uint8
 
 it.each(["hash", "range"] as const)(
   "%s: visits every selected key once, and knows which it has passed",
-  (partition) => {
+  async (partition) => {
     const slots = partition === "hash" ? 8 : 0;
     const keyspace: KeyspaceDescriptor = { id: 1, name: "default", partition, slots, replicas: 3 };
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(text, { maxLength: 40, size: "max" }),
         fc.array(range, { minLength: 1, maxLength: 4 }),

@@ -32,7 +32,7 @@ export function pagesAfter(
   if (page.rest !== undefined || page.upTo === undefined) return [];
   const width = shardsAhead(size.limit, page.rows.length);
   const pages: PageAhead[] = [];
-  for (let start = page.upTo; pages.length < width && start.length > 0; ) {
+  for (let start = page.upTo; pages.length < width && start.length > 0;) {
     const params = iterator.paramsFrom(start);
     const shard = context.cache.lookup(routes, start)?.shard;
     if (params === undefined || shard === undefined || !mayRead(start, shard.id)) break;

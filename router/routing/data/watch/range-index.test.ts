@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { compareBytes, containsRange, inRange, type KeyRange, keyAfter, noBytes, prefixEnd } from "#proto";
 import { coveringRange, RangeIndex } from "./range-index.ts";
@@ -14,7 +14,7 @@ const range: fc.Arbitrary<KeyRange> = fc.oneof(
     .filter(({ start, end }) => end.length === 0 || compareBytes(start, end) < 0),
 );
 
-it("R27: finds exactly the ranges that contain a key, also after some are deleted", () => {
+it("R27: finds exactly the ranges that contain a key, also after some are deleted", async () => {
   const entries = fc.array(fc.record({ range, isDeleted: fc.boolean() }), { maxLength: 20, size: "max" });
   const property = fc.property(entries, fc.array(key), (all, keys) => {
     const index = new RangeIndex<number>();
@@ -27,11 +27,11 @@ it("R27: finds exactly the ranges that contain a key, also after some are delete
       expect(index.find(key).sort((a, b) => a - b)).toEqual(expected);
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
-it("a covering range contains its range, and is that of a prefix itself", () => {
-  fc.assert(fc.property(range, (covered) => containsRange(coveringRange(covered), covered)));
+it("a covering range contains its range, and is that of a prefix itself", async () => {
+  await fc.assert(fc.property(range, (covered) => containsRange(coveringRange(covered), covered)));
   const users = { start: Buffer.from("users/"), end: Buffer.from("users0") };
   expect(coveringRange(users)).toEqual(users);
   expect(coveringRange({ start: Buffer.from("users/ada"), end: Buffer.from("users/bob") })).toEqual(users);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { originMin } from "../../core/routes/origin.ts";
 import { listedShardsMax } from "./position-tracker.ts";
@@ -33,8 +33,8 @@ const content = floor.chain((from) =>
   ),
 );
 
-it("a token is at most 2 KiB and round-trips, except for the tail of a very long key", () => {
-  fc.assert(
+it("a token is at most 2 KiB and round-trips, except for the tail of a very long key", async () => {
+  await fc.assert(
     fc.property(content, (written) => {
       const { position, origin, iterator } = written;
       const token = encodeToken(selection, { ...written, layout });
@@ -65,12 +65,12 @@ it("R11: a token has the bytes that release 0.10.0 writes", () => {
   expect(isOutdatedToken(recorded)).toBe(false);
 });
 
-it("a malformed token is rejected, whatever it contains (R40)", () => {
+it("a malformed token is rejected, whatever it contains (R40)", async () => {
   const good = encodeToken(selection, { position: { floor: 5, shardPositions: new Map([[1, 9]]) }, layout });
   expect([...(decodeToken(good)?.selection ?? [])]).toEqual([...selection]);
   for (const bad of ["", "x", "ü", `${good}=`, good.slice(0, -2), `${good}AA`, "A".repeat(tokenCharsMax + 1)])
     expect(decodeToken(bad), bad.slice(0, 40)).toBeUndefined();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60, size: "max" }), (bytes) => {
       const token = Buffer.concat([
         Buffer.of(7, 9, 0, 0, 0, 1, 0, 1 + ((bytes[0] ?? 0) % 2)),

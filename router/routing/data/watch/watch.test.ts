@@ -1,5 +1,5 @@
 // @module-tag slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { type Change, type KeyRange, keyAfter } from "#proto";
 import { seededRandom } from "#runtime";
@@ -330,16 +330,16 @@ describe.each([
   { name: "few shards", course: courses(keys, 0, 80), numRuns: 30 * seeds },
   { name: "more shards than fit in a token", course: courses(many, 62, 200), numRuns: 3 * seeds },
 ])("$name, over splits, merges and reconnects (R27)", ({ course, numRuns }) => {
-  it("every change is delivered once, in order per key", () => {
+  it("every change is delivered once, in order per key", async () => {
     const property = fc.property(course, ({ boundaries, steps, seed }) => {
       const b = new WatchFixture(seededRandom(seed), boundaries);
       const reported = revisionsOf(follow(b, steps, false));
       expect(reported).toEqual(revisionsOf(b.changes));
     });
-    fc.assert(property, { numRuns });
+    await fc.assert(property, { numRuns });
   });
 
-  it("with the initial state: one version of each key, then all its later changes", () => {
+  it("with the initial state: one version of each key, then all its later changes", async () => {
     const property = fc.property(course, ({ boundaries, steps, seed }) => {
       const b = new WatchFixture(seededRandom(seed), boundaries);
       for (const key of ["a", "c", "d", "f", "k01", "k20", "k21", "k50"]) b.put(key);
@@ -350,7 +350,7 @@ describe.each([
         expect(known).toEqual(all.slice(-known.length));
       }
     });
-    fc.assert(property, { numRuns });
+    await fc.assert(property, { numRuns });
   });
 });
 

@@ -40,8 +40,7 @@ export interface ListIntent extends Requested {
 export type GrantOutcome = ({ readonly kind: "granted" } & Lease) | Failure;
 export type RenewOutcome = ({ readonly kind: "renewed" } & Lease) | Failure;
 export type ShowOutcome =
-  | ({ readonly kind: "shown"; readonly keys: readonly LeaseMember[] } & Lease)
-  | Failure;
+  ({ readonly kind: "shown"; readonly keys: readonly LeaseMember[] } & Lease) | Failure;
 export type FindOutcome = { readonly kind: "read"; readonly found: Lease | undefined } | Failure;
 export type RevokeOutcome = { readonly kind: "revoked"; readonly existed: boolean } | Failure;
 /** `keyCount` is the length of the member list, which the pruner shortens after a key has left. */

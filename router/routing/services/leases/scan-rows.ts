@@ -19,7 +19,7 @@ export function* scanRows(
   take: (lease: LeaseId, row: StoredValue) => void,
 ): Procedure<boolean> {
   let start: Uint8Array | undefined = range.start;
-  for (let left = limit; start !== undefined && left > 0; ) {
+  for (let left = limit; start !== undefined && left > 0;) {
     const intent = {
       keyspace: systemKeyspace,
       range: { start, end: range.end },

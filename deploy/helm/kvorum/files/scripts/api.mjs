@@ -151,7 +151,7 @@ export async function admin(method, path, body) {
  */
 export async function adminList(path) {
   const items = [];
-  for (let query = ""; ; ) {
+  for (let query = ""; ;) {
     /** @type {{ items: T[], cursor?: string | null }} */
     const page = await admin("GET", path + query);
     items.push(...page.items);

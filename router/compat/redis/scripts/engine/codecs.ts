@@ -119,7 +119,7 @@ const lengthBytes: Readonly<Record<number, number>> = { 217: 1, 218: 2, 219: 4 }
 function signIntegers(frame: Frame, offset: number): void {
   if (frame.type(1) !== "string" || !frame.heap.view(frame.slot(1)).includes(messageTypes.uint64)) return;
   const bytes = Buffer.from(frame.heap.view(frame.slot(1)));
-  for (let at = offset; at >= 0 && at + 8 < bytes.length; ) {
+  for (let at = offset; at >= 0 && at + 8 < bytes.length;) {
     const type = bytes.readUInt8(at);
     if (type === messageTypes.uint64) bytes[at] = messageTypes.int64;
     const header = lengthBytes[type];

@@ -1,5 +1,5 @@
 // @module-tag slow
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { type Change, type CommitId, changesMethod, changesRequestCodec, kvMethods } from "#proto";
 import { seededRandom } from "#runtime";
@@ -173,7 +173,7 @@ describe.each([
   );
   const numRuns = 12;
 
-  it("every transaction is delivered once, whole, in order, and before a progress that covers it", () => {
+  it("every transaction is delivered once, whole, in order, and before a progress that covers it", async () => {
     const property = fc.property(course, ([boundaries, steps, seed]) => {
       const b = new WatchFixture(seededRandom(seed), boundaries, options);
       const received = run(b, steps, false, ordered);
@@ -185,16 +185,16 @@ describe.each([
       }
       expect(timeOf(received.at(-1))).toBeGreaterThanOrEqual(committed(b).at(-1)?.commit.timeMicros ?? 0);
     });
-    fc.assert(property, { numRuns });
+    await fc.assert(property, { numRuns });
   });
 
-  it("the initial state and the replayed transactions give a state that existed, from ready on", () => {
+  it("the initial state and the replayed transactions give a state that existed, from ready on", async () => {
     const property = fc.property(course, ([boundaries, steps, seed]) => {
       const b = new WatchFixture(seededRandom(seed), boundaries, options);
       for (const key of keys) b.put(key);
       checkStates(b, run(b, steps, true, ordered));
     });
-    fc.assert(property, { numRuns });
+    await fc.assert(property, { numRuns });
   });
 });
 
