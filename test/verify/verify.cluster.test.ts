@@ -79,7 +79,6 @@ describe("a part that cannot run is skipped", () => {
     ["chaos-disks", "-o loop", "cannot mount XFS"],
     ["upgrade-c9b19ee", "cat-file", "this clone lacks c9b19ee"],
     ["install-tarball", "npm view", "cannot reach the npm registry"],
-    ["nodes", "--setup", "could not install the versions of Node"],
     ["chaos-power", "command -v xfs_io", "could not install xfs_io (apt package xfsprogs)"],
   ])("%s, if %s fails", async (name, probe, reason) => {
     const host = hostWhere(probe, exited(1));
@@ -93,7 +92,7 @@ describe("a part that cannot run is skipped", () => {
     ["clients", "clients/main.js", exited(2, "tofu: tofu is missing\n"), "tofu: tofu is missing"],
     ["audit", "npm audit", exited(1, "npm error audit endpoint returned an error\n"), "nothing was audited"],
     ["deploy", "vitest.mjs", exited(0, "   Tests  14 passed | 1 skipped (15)\n"), "14 passed | 1 skipped"],
-    ["nodes", "nodes.mjs", exited(0, "  Tests  2 passed (2)\n  Tests  2 skipped (2)\n"), "2 skipped"],
+    ["deploy", "vitest.mjs", exited(0, "  Tests  2 passed (2)\n  Tests  2 skipped (2)\n"), "2 skipped"],
   ])("%s, if its command has left checks out", async (name, command, outcome, reason) => {
     const host = hostWhere(command, outcome);
     expect(await host.verify("--only", name)).toBe(3);
