@@ -158,12 +158,12 @@ describe("Keyv 6", () => {
   };
 
   it("keeps a value until its TTL ends", async () => {
-    const cache = cacheOf();
-    await cache.set("greeting", { text: "hello" }, 600_000);
-    await cache.setMany([{ key: "other", value: 1, ttl: 600_000 }]);
+    const cache = new Keyv(new KeyvKvorum({ client: kv }));
+    await cache.set("greeting", { text: "hello" }, 60_000);
+    await cache.setMany([{ key: "other", value: 1, ttl: 60_000 }]);
     expect(await cache.get("greeting")).toEqual({ text: "hello" });
     expect(await keysThere()).toEqual(["keyv/greeting", "keyv/other"]);
-    await cluster.advance("601s");
+    await cluster.advance("61s");
     expect(await keysThere()).toEqual([]);
   });
 

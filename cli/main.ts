@@ -15,7 +15,8 @@ process.stderr.on("error", () => {});
 if ("pnp" in process.versions) await (await import("./plug-n-play.ts")).completeFileHandles();
 
 // The cache is kept in the installation, and has no effect if that is read-only. In Node's default, the
-// shared temporary directory, another user could replace the cached code. `NODE_COMPILE_CACHE` takes precedence.
+// shared temporary directory, another user could replace the cached code. `NODE_COMPILE_CACHE` takes
+// precedence.
 enableCompileCache(fileURLToPath(new URL("../.compile-cache", import.meta.url)));
 const io = processIo();
 const code = await run({ argv: process.argv.slice(2), environment: process.env, io });

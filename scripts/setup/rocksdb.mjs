@@ -1,5 +1,5 @@
-// Copies RocksDB's native libraries into the build. The tarball carries those of all platforms, so that it can
-// be packed on one platform and installed without a registry on another (ADR 33).
+// Copies RocksDB's native libraries into the build. The tarball carries those of all platforms, so that it
+// can be packed on one platform and installed without a registry on another (ADR 33).
 import {
   copyFileSync,
   existsSync,

@@ -83,10 +83,11 @@ describe("a MANIFEST that has lost the record of a flush", () => {
     { lost: "the first ingests", before: ["write"], hole: ["ingest"], after: ["ingest"] },
     { lost: "the last ingests", before: ["ingest"], hole: ["ingest"], after: ["write"] },
   ] as const)("R116: is damage if it held $lost, and no file changes", async ({ before, hole, after }) => {
-    // Without a sync no compaction starts, whose deleted inputs would reveal the loss too.
-    const { live, put, flush, crash } = await fixture();
+    const { engine, live, put, flush, crash } = await fixture();
     for (const call of before) await put(call, "before");
     await flush();
+    // RocksDB compacts its first table. If it did so later, the deleted input would reveal the loss too.
+    await promisify(engine.maintenance.compact)({ family: "data", start: Buffer.of() });
     const recordAt = statSync(rocksFile(live, /^MANIFEST/)).size;
     for (const call of hole) await put(call, "hole");
     await flush();

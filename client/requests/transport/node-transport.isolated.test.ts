@@ -74,22 +74,24 @@ it("the user and password of an address are sent, unless there is a token", asyn
   expect((await new Kvorum({ url: withUser, token: "t" }).get("a"))?.value).toBe("Bearer t");
 });
 
-it("the proxy of the global dispatcher carries calls and watches, also if it is set later", async () => {
-  const target = await serve(({ url }, response) =>
-    url?.includes("/watch?") ? response.write(progress) : response.end("{}"),
-  );
-  const proxy = await serve(written);
-  proxy.server.on("connect", (_request, socket) => {
-    socket.write("HTTP/1.1 200 OK\r\n\r\n");
-    pipeline(socket, connect(Number(new URL(target.url).port), "127.0.0.1"), socket, () => {});
-  });
-  const kv = new Kvorum({ url: target.url, retry: false });
-  useDispatcher(new ProxyAgent(proxy.url));
-  await kv.put("a", 1);
-  for await (const event of kv.watch({ prefix: "a" })) if (event.type === "ready") break;
-  expect(target.connections()).toBeGreaterThan(0);
-  expect(proxy.connections()).toBeGreaterThanOrEqual(target.connections());
-});
+it.each([{ proxyTunnel: true }, { proxyTunnel: false }])(
+  "the proxy of the global dispatcher carries calls and watches, also if it is set later: %j",
+  async (options) => {
+    const respond: RequestListener = ({ url }, response) =>
+      url?.includes("/watch?") ? response.write(progress) : response.end("{}");
+    const [target, proxy] = [await serve(respond), await serve(respond)];
+    proxy.server.on("connect", (_request, socket) => {
+      socket.write("HTTP/1.1 200 OK\r\n\r\n");
+      pipeline(socket, connect(Number(new URL(target.url).port), "127.0.0.1"), socket, () => {});
+    });
+    const kv = new Kvorum({ url: target.url, retry: false });
+    useDispatcher(new ProxyAgent({ uri: proxy.url, ...options }));
+    await kv.put("a", 1);
+    for await (const event of kv.watch({ prefix: "a" })) if (event.type === "ready") break;
+    expect(target.connections() > 0).toBe(options.proxyTunnel);
+    expect(proxy.connections()).toBeGreaterThanOrEqual(target.connections());
+  },
+);
 
 it("the TLS options of the global dispatcher apply", async () => {
   const server = https.createServer({ key: pem("key"), cert: pem("certificate") }, written);
