@@ -65,7 +65,7 @@ class ReadServer {
   readonly #setup: ReaderSetup;
   /** The library allocates what does not fit these two buffers. Their unused pages take no memory. */
   readonly #keys: Buffer;
-  readonly #values: Buffer;
+  #values: Buffer;
   readonly #lengths = new Uint32Array(new ArrayBuffer(8));
   readonly #cursors = new Map<number, Cursor>();
   readonly #block = new BlockWriter();
@@ -134,7 +134,7 @@ class ReadServer {
   #readKey({ family, key }: KeyRead): void {
     const found = this.#database.columns[family].getSync(Buffer.from(key, "latin1"), 0);
     if (typeof found === "number") this.#addField(this.#values, found);
-    else if (found !== undefined) this.#addField(found, found.length);
+    else if (found !== undefined) this.#addField(this.#makeRoomFor(found), found.length);
     this.#endResult(true);
   }
 
@@ -188,8 +188,19 @@ class ReadServer {
     const keyBytes = isShared ? (this.#lengths[0] as number) : row.key.length;
     const valueBytes = isShared ? (this.#lengths[1] as number) : row.value.length;
     add(isShared ? this.#keys : row.key, keyBytes);
-    add(isShared ? this.#values : row.value, valueBytes);
+    add(isShared ? this.#values : this.#makeRoomFor(row.value), valueBytes);
     return keyBytes + valueBytes;
+  }
+
+  /**
+   * Enlarges the shared buffer to fit values like this one, which the library had to allocate. Large values
+   * create too few objects to start a collection, so each thread would keep 64 MiB of dead ones (ADR 34).
+   */
+  #makeRoomFor(value: Buffer): Buffer {
+    if (value.length <= this.#values.length) return value;
+    this.#values = Buffer.allocUnsafeSlow(2 * value.length);
+    for (const column of Object.values(this.#database.columns)) column.setDefaultValueBuffer(this.#values);
+    return value;
   }
 
   #isSpent(): boolean {
