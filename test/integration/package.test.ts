@@ -221,8 +221,8 @@ describe("the package as it is packed", () => {
 
   it("depends on exactly the packages that it imports", () => {
     const { dependencies, peerDependencies } = manifestOf("kvorum");
-    // Served as a file by /docs.
-    const used = ["rapidoc", ...importedBy("kvorum")];
+    // /docs serves RapiDoc as a file. The store for Keyv imports nothing, because each version has other types.
+    const used = ["rapidoc", "keyv", ...importedBy("kvorum")];
     expect(Object.keys({ ...dependencies, ...peerDependencies }).sort()).toEqual(used.sort());
   });
 
@@ -504,7 +504,7 @@ describe("the client and the adapters", () => {
     const project = join(app, "traced");
     // A copy of the API accepts a registration only from the same minor version or a later one.
     cpSync(join(app, api), join(project, api), { recursive: true });
-    writeFileSync(join(project, api, "build/src/version.js"), 'exports.VERSION = "1.0.0";');
+    writeFileSync(join(project, api, "dist/version.cjs"), 'exports.VERSION = "1.0.0";');
     const code = `const api = require("@opentelemetry/api");
       const sdk = require("@opentelemetry/sdk-trace");
       const { AsyncLocalStorageContextManager } = require("@opentelemetry/context-async-hooks");
@@ -576,13 +576,13 @@ describe("the client and the adapters", () => {
     const { "./testing": _, "./raft": __, ...shared } = whole["exports"] ?? {};
     expect(client["exports"]).toEqual(shared);
     expect(client["dependencies"]).toEqual({ undici: whole["dependencies"]?.["undici"] });
-    expect(importedBy("kvorum-client")).toEqual([tracingApi, ...stores, "undici"].sort());
+    expect([...importedBy("kvorum-client"), "keyv"].sort()).toEqual([tracingApi, ...stores, "undici"].sort());
     const code = filesOf("kvorum-client").filter((path) => path.endsWith(".js"));
     expect(code.filter((path) => !/^dist\/(cjs\/)?(client|adapters)\//.test(path))).toEqual([]);
   });
 });
 
-it("npm ci --omit=dev --engine-strict accepts this version of Node (ADR 21)", async () => {
+it("npm ci --omit=dev --engine-strict accepts this version of Node", async () => {
   const project = join(folder, "engines");
   for (const name of ["package.json", "package-lock.json"]) cpSync(join(root, name), join(project, name));
   const flags = ["--omit=dev", "--engine-strict", "--dry-run", "--offline", "--ignore-scripts"];
