@@ -221,7 +221,8 @@ describe("the package as it is packed", () => {
 
   it("depends on exactly the packages that it imports", () => {
     const { dependencies, peerDependencies } = manifestOf("kvorum");
-    // /docs serves RapiDoc as a file. The store for Keyv imports nothing, because each version has other types.
+    // /docs serves RapiDoc as a file. The store for Keyv imports nothing, because the types of
+    // Keyv 5 and 6 differ.
     const used = ["rapidoc", "keyv", ...importedBy("kvorum")];
     expect(Object.keys({ ...dependencies, ...peerDependencies }).sort()).toEqual(used.sort());
   });
