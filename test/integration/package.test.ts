@@ -501,11 +501,7 @@ describe("the client and the adapters", () => {
   });
 
   it("trace with the provider that an older API than their own has registered, in both forms", async () => {
-    const api = join("node_modules", tracingApi);
-    const project = join(app, "traced");
     // A copy of the API accepts a registration only from the same minor version or a later one.
-    cpSync(join(app, api), join(project, api), { recursive: true });
-    writeFileSync(join(project, api, "dist/version.cjs"), 'exports.VERSION = "1.0.0";');
     const code = `const api = require("@opentelemetry/api");
       const sdk = require("@opentelemetry/sdk-trace");
       const { AsyncLocalStorageContextManager } = require("@opentelemetry/context-async-hooks");
@@ -513,6 +509,8 @@ describe("the client and the adapters", () => {
       const provider = new sdk.TracerProvider({ spanProcessors: [new sdk.SimpleSpanProcessor({ exporter })] });
       api.trace.setGlobalTracerProvider(provider);
       api.context.setGlobalContextManager(new AsyncLocalStorageContextManager());
+      const registry = Symbol.for("opentelemetry.js.api.1");
+      globalThis[registry] = { ...globalThis[registry], version: "1.0.0" };
       const { Kvorum } = require("kvorum");
       (async () => {
         const fetch = async () => new Response("1", { headers: { etag: "1" } });
@@ -520,7 +518,7 @@ describe("the client and the adapters", () => {
           await new Kvorum({ tracer: openTelemetry(), fetch }).update("a", () => 2);
         for (const span of exporter.getFinishedSpans()) console.log(span.name, span.parentSpanContext !== undefined);
       })();`;
-    expect(await run(process.execPath, ["-e", code], { folder: project })).toBe(
+    expect(await run(process.execPath, ["-e", code], { folder: app })).toBe(
       "get default true\nput default true\nupdate default false\n".repeat(2),
     );
   });

@@ -191,6 +191,10 @@ describe("three nodes that were killed under load", () => {
       await untilAwaiting(started, missing);
       // Only a node that is down can be removed, which takes five minutes by default.
       await reopened.command("config", "set", "down_after_ms=2000");
+      await until(`${missing} is down`, async () => {
+        const { body } = await started[0]!.client.call("GET", `/v1/admin/nodes/${missing}`);
+        return JSON.parse(body.toString()).liveness === "down";
+      });
       await reopened.command("nodes", "rm", missing, "--force");
       await Promise.all(started.map((member) => member.untilReady()));
       await reopened.check();
