@@ -13,6 +13,8 @@ it("a node that passed a split by a snapshot completes the child's quorum (R5)",
   const cluster = await Cluster.startHealthy({
     folder: scope.folder(),
     shards: 1,
+    // Versions would make the shard as large as its log, which n3 could then still receive.
+    hasHistory: false,
     defer: (end) => scope.defer(end),
   });
   const [n1, n2, n3] = [cluster.member("n1"), cluster.member("n2"), cluster.member("n3")];
