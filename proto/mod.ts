@@ -244,9 +244,12 @@ export {
   watermarkTag,
 } from "./log/expire.ts";
 export {
+  decodeDivideVersions,
   decodeHistoryLimits,
   decodeShortenHistory,
   decodeTrimVersions,
+  divideVersionsTag,
+  encodeDivideVersions,
   encodeHistoryLimits,
   encodeShortenHistory,
   encodeTrimVersions,

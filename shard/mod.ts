@@ -18,5 +18,7 @@ export { dataRange, keyedRanges } from "./store/owned-rows.ts";
 export { initialRows, loadDescriptor, putDescriptor, routerSessionsRange } from "./store/state-rows.ts";
 export { allVersionBytes } from "./store/stored-sizes.ts";
 export { readExpiryRow } from "./store/ttl-index.ts";
+export { VersionReader } from "./store/version-reader.ts";
 export { decodeVersion } from "./store/versions.ts";
 export { WriteSet } from "./store/write-set.ts";
+export { versionLogViolation } from "./versions/log-check.ts";

@@ -196,8 +196,7 @@ function failureReason(
   const ageMs = ageOf(model, operation);
   const lost = impossibleReason(model, group, step, ageMs);
   if (lost !== undefined) return lost;
-  const limitMs =
-    stepTimeoutMs[step.kind] + (step.kind === "caughtUp" ? copyAllowanceMs(model, operation) : 0);
+  const limitMs = stepTimeoutMs[step.kind] + allowanceMs(model, group, operation, step);
   if (ageMs <= limitMs) return undefined;
   // The timeout of a copy counts from its last progress (R107).
   const copy = copyOf(model.timings, operation);
@@ -225,7 +224,13 @@ function splitObstacle(model: Model, group: GroupModel, step: Step): string | un
  */
 const copyTimeFactor = 32;
 
-function copyAllowanceMs(model: Model, operation: OperationRow): number {
+/** The lowest expected rate at which a shard divides its key history before a split (R142). */
+const divisionBytesPerS = 2 ** 20;
+
+/** The time that a step gets for the size of its shard. */
+function allowanceMs(model: Model, group: GroupModel, operation: OperationRow, { kind }: Step): number {
+  if (kind === "split") return (1_000 * (group.lead?.versionBytes ?? 0)) / divisionBytesPerS;
+  if (kind !== "caughtUp") return 0;
   return (copyTimeFactor * 1_000 * (operation.move?.bytes ?? 0)) / model.settings.move_bytes_per_s;
 }
 

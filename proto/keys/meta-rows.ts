@@ -24,6 +24,8 @@ export const metaTags = {
   shardUndo: 0x14,
   shardVersions: 0x15,
   shardUsedKeys: 0x16,
+  shardVersionBlocks: 0x17,
+  shardVersionLanes: 0x18,
   placement: 0x20,
 } as const;
 

@@ -107,12 +107,12 @@ export function valueBytesOfRow(row: Uint8Array): number {
 }
 
 /**
- * Reads only the revision; 0 for an absent row.
+ * Reads only the revision, so the row may lack its body; 0 for an absent row.
  * @throws ProtocolError
  */
 export function revisionOfRow(row: Uint8Array | undefined): number {
   if (row === undefined) return 0;
-  if (row.length <= expiresAt) throw new ProtocolError("value row: too short");
+  if (row.length < expiresAt) throw new ProtocolError("value row: too short");
   return readInteger(row, revisionAt);
 }
 

@@ -4,6 +4,7 @@ import type { Partition } from "../keys/keys.ts";
 export const historyLimitsTag = 77;
 export const trimVersionsTag = 78;
 export const shortenHistoryTag = 81;
+export const divideVersionsTag = 82;
 
 /** The bounds of a keyspace's `history_ms`, unless it is 0. */
 export const historyMsMin = 1_000;
@@ -101,4 +102,19 @@ export function decodeTrimVersions(bytes: Uint8Array): TrimVersions {
   const f = FieldReader.of(bytes, "trim");
   f.choice([trimVersionsTag]);
   return { slices: Math.min(f.integer(1), trimSlicesMax), steadyMicros: f.optional((r) => r.integer()) };
+}
+
+/**
+ * Begins to divide a shard's version log at the boundaries of a split, or continues a division. It needs no
+ * gate, because only entries of cluster version 11 fill that log.
+ */
+export function encodeDivideVersions(boundaries: readonly Uint8Array[]): Uint8Array {
+  return encode([divideVersionsTag, boundaries]);
+}
+
+/** @throws ProtocolError */
+export function decodeDivideVersions(bytes: Uint8Array): readonly Uint8Array[] {
+  const f = FieldReader.of(bytes, "divide versions");
+  f.choice([divideVersionsTag]);
+  return f.list((key) => new FieldReader([key], "boundary").bytes());
 }

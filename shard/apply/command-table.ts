@@ -4,6 +4,7 @@ import {
   cutTag,
   type DecodedWrite,
   decodeCutCommand,
+  decodeDivideVersions,
   decodeExpire,
   decodeHistoryLimits,
   decodeIdempotencyLimits,
@@ -18,6 +19,7 @@ import {
   decodeTrimVersions,
   decodeWatermark,
   decodeWrite,
+  divideVersionsTag,
   type ExpireCommand,
   encodeCommand,
   expireTag,
@@ -164,6 +166,17 @@ export const logCommands: readonly LogCommand[] = [
     apply: (shard, { slices, steadyMicros }: TrimVersions, { tx, stampMicros }) => {
       const nowMicros = Math.min(stampMicros, steadyMicros ?? stampMicros);
       if (shard.frozen === undefined) shard.versions.trim(tx, shard.currentDescriptor, slices, nowMicros);
+      return { clockMicros: shard.clockMicros };
+    },
+  },
+  {
+    tag: divideVersionsTag,
+    read: decodeDivideVersions,
+    prefetch: (shard, boundaries: readonly Uint8Array[], rows) =>
+      shard.versions.log.copy().divide(rows, shard.currentDescriptor, boundaries),
+    writtenKeys: () => [],
+    apply: (shard, boundaries: readonly Uint8Array[], { tx }) => {
+      if (shard.frozen === undefined) shard.versions.divideLog(tx, shard.currentDescriptor, boundaries);
       return { clockMicros: shard.clockMicros };
     },
   },

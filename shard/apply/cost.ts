@@ -46,6 +46,18 @@ export function isBlindCompact(shard: ShardState, command: Uint8Array): boolean 
   return isPut(command) && commandCondition(command) === undefined && !readsEveryKey(shard);
 }
 
+/** The copies that a change saves of the value that it replaces. */
+function savedCopiesOf({ versions, cuts }: ShardState): number {
+  return Number(versions.isActive) + Number(cuts.isActive);
+}
+
+/** Charges the entry for a compact put or delete that reads its key, which the shard holds. */
+export function chargeCompact(shard: ShardState, key: Uint8Array, tx: OverlayBatch): void {
+  if (!shard.budget.isBounded) return;
+  const { bytes } = storedValueSize(tx, shard.currentDescriptor.keyspace, key);
+  shard.budget.charge((1 + savedCopiesOf(shard)) * bytes);
+}
+
 /** Charges the entry for a transaction, and decides how much of it runs. */
 export function chargeTxn(shard: ShardState, txn: Txn, tx: OverlayBatch): Allowance {
   if (!shard.budget.isBounded) return undefined;
@@ -116,7 +128,7 @@ class Cost {
     this.#shard = shard;
     this.#tx = tx;
     this.#loadsFirst = loadsFirst || shard.watermarkMs > 0;
-    this.#savedCopies = Number(shard.versions.isActive) + Number(shard.cuts.isActive);
+    this.#savedCopies = savedCopiesOf(shard);
   }
 
   get bytes(): number {

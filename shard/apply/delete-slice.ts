@@ -10,7 +10,7 @@ import {
 import { keyBytes, type OverlayBatch } from "#storage";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { sliceKeys } from "../store/slice-keys.ts";
-import type { StoredRow } from "../store/write-set.ts";
+import type { StoredRow } from "../store/user-rows.ts";
 import { covers, rangeFootprint } from "../transactions/footprint.ts";
 import { isLocked } from "./expiry.ts";
 import { txnEffect } from "./once.ts";

@@ -16,6 +16,7 @@ import {
   type Finish,
   hasBasicEncoding,
   isPut,
+  precedesPurge,
   type SettleCommand,
   type Txn,
   type TxnOp,
@@ -30,7 +31,8 @@ import type { NeededRows } from "../store/needed-rows.ts";
 import { ttlIndexRange } from "../store/owned-rows.ts";
 import { sliceKeys } from "../store/slice-keys.ts";
 import { hasEntryBetween } from "../store/ttl-index.ts";
-import { isStored } from "../store/user-rows.ts";
+import { isStored, readKey, type StoredRow } from "../store/user-rows.ts";
+import { unlogLatest } from "../store/version-purge.ts";
 import { receiptRequest } from "../transactions/receipts.ts";
 import { isBlindCompact, readsEveryKey } from "./cost.ts";
 import { recordRowsOf } from "./once.ts";
@@ -43,6 +45,7 @@ export function prefetchCompact(shard: ShardState, write: DecodedWrite, rows: Ne
   const key = commandKey(command);
   if (isPut(command)) needChange(shard, key, rows);
   else needOp(shard, { kind: "delete", key, condition: commandCondition(command) ?? {} }, rows);
+  if (precedesPurge(command)) needPurgeDeletes(shard, [key], rows);
 }
 
 /** The dry run of a transaction or a commit step. */
@@ -50,6 +53,7 @@ export function prefetchDecoded(shard: ShardState, write: DecodedWrite, rows: Ne
   const { command, txn, step } = write;
   if (txn !== undefined || step?.kind === "decide") needRecord(shard, write, rows);
   if (txn !== undefined) needTxn(shard, txn, rows);
+  if (txn !== undefined && precedesPurge(command)) needPurgeDeletes(shard, txnKeys(txn), rows);
   if (step !== undefined) needStep(shard, command, step, rows);
 }
 
@@ -67,7 +71,7 @@ export function prefetchSettle(shard: ShardState, command: SettleCommand, rows: 
 export function prefetchDeleteSlice(shard: ShardState, { command }: DecodedWrite, rows: NeededRows): void {
   const range = shard.currentDescriptor;
   const slice = decodeDeleteSlice(commandTxn(command));
-  const { keys } = withReadAhead(
+  const { keys, rows: values } = withReadAhead(
     () => sliceKeys(rows, range, slice, shard.watermarkMs),
     () => rows.scan(ttlIndexRange({ ...range, start: slice.span.start }), { limit: 1 }),
   );
@@ -75,6 +79,10 @@ export function prefetchDeleteSlice(shard: ShardState, { command }: DecodedWrite
   const last = keys.at(-1);
   if (first === undefined || last === undefined) return;
   if (shard.cuts.isActive) for (const key of keys) needChange(shard, key, rows);
+  if (precedesPurge(command)) {
+    const stored = keys.map((key, at) => ({ key, row: values[at] as Uint8Array }));
+    needLatestRecords(shard, stored, rows);
+  }
   if (hasEntryBetween(rows, range.keyspace, first, last))
     for (const key of keys) needTtlEntry(shard, key, rows);
 }
@@ -134,10 +142,26 @@ function needOp(shard: ShardState, op: TxnOp, rows: NeededRows): void {
   if (!isActive) return;
   const { keyspace } = shard.currentDescriptor;
   if (condition?.latestChangeMicros !== undefined)
-    isLatestChange(rows, keyspace, key, condition.latestChangeMicros);
+    isLatestChange(shard.versions.sourceOf(rows.stored, keyspace), key, condition.latestChangeMicros);
   // Only the delete of an absent key looks for its versions.
   if (mayDelete && !isStored(rows.stored, keyspace, key))
     hasVersionBetween(rows, keyspace, key, sinceMicros, Number.POSITIVE_INFINITY);
+}
+
+/** Reads the blocks of the version log that the delete before a purge changes. */
+export function needPurgeDeletes(shard: ShardState, keys: readonly Uint8Array[], rows: NeededRows): void {
+  if (shard.versions.log.isEmpty) return;
+  const stored: StoredRow[] = [];
+  readEach(keys, (key) => {
+    const { row } = readKey(rows.stored, shard.currentDescriptor.keyspace, key, -1);
+    if (row !== undefined) stored.push({ key, row });
+  });
+  needLatestRecords(shard, stored, rows);
+}
+
+function needLatestRecords(shard: ShardState, stored: readonly StoredRow[], rows: NeededRows): void {
+  const { keyspace } = shard.currentDescriptor;
+  unlogLatest(rows, { rows, keyspace, log: shard.versions.log.copy() }, stored);
 }
 
 /** Notes the rows that any change of a key reads. */

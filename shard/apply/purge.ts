@@ -3,9 +3,10 @@ import { invariant } from "#runtime";
 import type { NeededRows } from "../store/needed-rows.ts";
 import type { RowBatch } from "../store/ranges.ts";
 import { type LiveRows, purgeUndoRows, purgeVersions, readLiveRows } from "../store/version-purge.ts";
+import type { VersionSource } from "../store/version-reader.ts";
 import type { ApplyContext, PurgeApplied } from "./command.ts";
 import { isLocked } from "./expiry.ts";
-import { needChange } from "./prefetch.ts";
+import { needChange, needPurgeDeletes } from "./prefetch.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
 
@@ -29,7 +30,7 @@ export function applyPurge(shard: ShardState, purge: PurgeCommand, at: ApplyCont
     new TxnEvaluator(shard, range.keyspace, at.tx, at.stampMicros, origin).deleteHidden(free);
   }
   shard.versions.noteRemoval();
-  const rest = purgeSavedRows(shard, purge, live, at.tx);
+  const rest = purgeSavedRows(shard, purge, live, at.tx, shard.versions.sourceOf(at.tx, range.keyspace));
   if (purge.erasesCopies === true) {
     const beforeRevision = Math.min(shard.clockMicros, live.firstRevision);
     shard.changeLog.recordPurge({ ...endingAt(purge, rest), beforeRevision }, shard.clockMicros, at.tx);
@@ -42,7 +43,9 @@ export function prefetchPurge(shard: ShardState, purge: PurgeCommand, rows: Need
   if (!shard.holds(shard.currentDescriptor.keyspace, purge.span.start)) return;
   const live = liveRowsOf(shard, purge, rows);
   for (const key of live.hiddenKeys) needChange(shard, key, rows);
-  purgeSavedRows(shard, purge, live, rows);
+  needPurgeDeletes(shard, live.hiddenKeys, rows);
+  const { keyspace } = shard.currentDescriptor;
+  purgeSavedRows(shard, purge, live, rows, { rows: rows.stored, keyspace, log: shard.versions.log.copy() });
 }
 
 function liveRowsOf(shard: ShardState, purge: PurgeCommand, batch: RowBatch): LiveRows {
@@ -59,13 +62,14 @@ function purgeSavedRows(
   purge: PurgeCommand,
   live: LiveRows,
   batch: RowBatch,
+  source: VersionSource,
 ): Uint8Array | undefined {
   const range = shard.currentDescriptor;
   let { rest } = live;
   if (purge.erasesCopies === true && shard.cuts.count > 0)
     rest = purgeUndoRows(batch, range, endingAt(purge, rest)) ?? rest;
   const slice = { ...endingAt(purge, rest), untilMicros: purge.untilMicros };
-  return purgeVersions(batch, range, slice, live, shard.budget.isBounded) ?? rest;
+  return purgeVersions(batch, { ...range, ...source }, slice, live, shard.budget.isBounded) ?? rest;
 }
 
 function endingAt({ span, inSlots }: Purge, end = span.end): Purge {

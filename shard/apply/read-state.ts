@@ -1,9 +1,13 @@
 import { metaTags } from "#proto";
+import { LogReader } from "../store/log-reader.ts";
 import { versionsRange } from "../store/owned-rows.ts";
 import { absentRow, keyOfSaved, PastRows, type SavedRows, timeOfSaved } from "../store/past-rows.ts";
 import type { RowSource } from "../store/ranges.ts";
 import { ReplacedRows } from "../store/renewals.ts";
+import { RewoundRows } from "../store/rewound-rows.ts";
 import { undoRows } from "../store/undo.ts";
+import type { VersionLog } from "../store/version-log.ts";
+import type { VersionSource } from "../store/version-reader.ts";
 import { decodeVersion } from "../store/versions.ts";
 import type { Cut } from "./cut-table.ts";
 
@@ -28,21 +32,25 @@ export function stateAtCut(engine: RowSource, keyspace: number, cut: Readonly<Cu
   };
 }
 
-const versionRows: SavedRows = {
-  tag: metaTags.shardVersions,
-  range: versionsRange,
-  userRow(value, row, source, keyspace) {
-    const version = decodeVersion(value);
-    if (version.bodyDigest === undefined) return version.previous ?? absentRow;
-    return new ReplacedRows(source, keyspace).of(keyOfSaved(row), timeOfSaved(row), version) ?? absentRow;
-  },
-};
+function keyedVersionRows(log: VersionLog): SavedRows {
+  return {
+    tag: metaTags.shardVersions,
+    range: versionsRange,
+    userRow(value, row, rows, keyspace) {
+      const version = decodeVersion(value);
+      if (version.bodyDigest === undefined) return version.previous ?? absentRow;
+      const replaced = new ReplacedRows({ rows, keyspace, log });
+      return replaced.of(keyOfSaved(row), timeOfSaved(row), version) ?? absentRow;
+    },
+  };
+}
 
 /**
  * The state after the changes with a commit time up to `micros`, which is in the window and resolved (R76).
  * The time itself ends TTLs, because the shard's watermark may have passed those that ended later.
  */
-export function stateAtTime(engine: RowSource, keyspace: number, micros: number): ReadState {
-  const rows = new PastRows(engine, versionRows, keyspace, micros + 1);
+export function stateAtTime({ rows: engine, keyspace, log }: VersionSource, micros: number): ReadState {
+  const keyed = new PastRows(engine, keyedVersionRows(log), keyspace, micros + 1);
+  const rows = log.isEmpty ? keyed : new RewoundRows(keyed, new LogReader(engine, log), micros);
   return { rows, watermarkMs: Math.max(Math.floor(micros / 1_000), 1), clockMicros: micros };
 }

@@ -62,7 +62,10 @@ export class ShardState {
   readonly budget: EntryBudget = new EntryBudget();
   /** Of the entry that is being applied: an increment keeps a JSON content type. */
   keepsJson = false;
-  /** Of the entry that is being applied: independent writes of one key have separate commit times. */
+  /**
+   * Of the entry that is being applied: independent writes of one key have separate commit times, and
+   * versions may go to the version log.
+   */
   separatesWrites = false;
   readonly #engine: Engine;
   readonly #locate: Locate;
@@ -305,7 +308,7 @@ export class ShardState {
     this.idempotency.load(engine);
     this.transactions.load(engine);
     this.cuts.load(engine);
-    this.versions.load(engine);
+    this.versions.load(engine, this.#descriptor);
   }
 
   /**

@@ -22,6 +22,8 @@ import type { ShardState } from "./shard-state.ts";
 /** Limits the children of one split, because every replica opens them all in one turn. */
 const childrenMax = 64;
 
+export const dividingReason = "its key history is being divided";
+
 /**
  * Returns the reason why the split is void, or undefined if it is valid. Called before proposing and again at
  * apply. The result depends only on the arguments, so it is the same on every replica (R6).
@@ -84,6 +86,10 @@ function split(
       ? (validateSplit(command, current) ?? lockedReason(shard))
       : "the shard is being merged";
   if (reason !== undefined) return { kind: "void", reason, current };
+  const { versions } = shard;
+  // The leader has divided the version log, unless that was empty then.
+  if (!versions.log.isDividedAt(command.boundaries)) versions.divideLog(tx, current, command.boundaries);
+  if (!versions.log.isDividedAt(command.boundaries)) return { kind: "void", reason: dividingReason, current };
   const { parent, children } = splitDescriptors(command, current);
   const changeLog = shard.split(parent, children, tx);
   shard.idempotency.divide(children.length + 1);
@@ -93,7 +99,7 @@ function split(
     shard.idempotency.copy(),
     shard.idempotency.purgedKeys.copy(),
     shard.cuts.split(),
-    shard.versions.split(),
+    versions.split(tx, parent),
   ];
   const { watermarkMs } = shard;
   // The children take over hidden rows, which must stay hidden (R26).

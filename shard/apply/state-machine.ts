@@ -316,12 +316,12 @@ export class ShardStateMachine extends ShardState implements StateMachine {
 
   /** Estimates the bytes, with those of key history, and the number of user keys. */
   approximateSize(): StoredSize {
-    return estimateSize(this.#engine, this.currentDescriptor, this.versions.hasVersions);
+    return estimateSize(this.#engine, this.currentDescriptor, this.versions);
   }
 
   /** Like `approximateSize`, but never waits for the disk. */
   provisionalSize(): StoredSize {
-    return estimateTotals(this.#engine, this.currentDescriptor, this.versions.hasVersions);
+    return estimateTotals(this.#engine, this.currentDescriptor, this.versions);
   }
 
   #rememberNodes(before: ShardDescriptor, after: ShardDescriptor): void {

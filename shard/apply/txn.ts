@@ -36,7 +36,8 @@ import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { isLatestChange } from "../store/latest-change.ts";
-import { type Origin, type StoredRow, WriteSet } from "../store/write-set.ts";
+import type { StoredRow } from "../store/user-rows.ts";
+import { type Origin, WriteSet } from "../store/write-set.ts";
 import type { Allowance } from "./cost.ts";
 import { changeMembers, evict, leaseFields } from "./leases.ts";
 import type { ShardState } from "./shard-state.ts";
@@ -246,9 +247,10 @@ export class TxnEvaluator {
 
   #isLatest(key: Uint8Array, { latestChangeMicros: micros }: Condition): boolean {
     if (micros === undefined) return true;
-    const { isActive, sinceMicros } = this.#shard.versions;
+    const { versions } = this.#shard;
     // Before the window, a later change may have no version (R77).
-    return isActive && micros > sinceMicros && isLatestChange(this.#batch, this.#keyspace, key, micros);
+    if (!versions.isActive || micros <= versions.sinceMicros) return false;
+    return isLatestChange(versions.sourceOf(this.#batch, this.#keyspace), key, micros);
   }
 
   #execute(op: Exclude<TxnOp, { kind: "mark" }> | CompactOp, current: StoredValue | undefined): Outcome {

@@ -18,7 +18,7 @@ import { hashOfKey } from "../dedup/sessions/page.ts";
 import type { KnownWrite } from "../dedup/sessions/sessions.ts";
 import type { ApplyContext } from "./command.ts";
 import { evaluateStep } from "./commit-step.ts";
-import { chargeOps, chargeTxn, isBlindCompact } from "./cost.ts";
+import { chargeCompact, chargeTxn, isBlindCompact } from "./cost.ts";
 import { evaluateDeleteSlice } from "./delete-slice.ts";
 import { lockedEffect, lockStatus } from "./locks.ts";
 import { evaluateOnce } from "./once.ts";
@@ -87,7 +87,7 @@ function evaluateWrite(
   const allowance = isTxn ? chargeTxn(shard, txn, tx) : undefined;
   // A rejection changes no key, so it need not wait for locks.
   if (typeof allowance === "string") return evaluateOnce(shard, write, tx, wallMicros, allowance);
-  if (!isTxn && !isBlindCompact(shard, command)) chargeOps(shard, [{ kind: "delete", key }], tx);
+  if (!isTxn && !isBlindCompact(shard, command)) chargeCompact(shard, key, tx);
   const status = lockStatus(shard, write, tx);
   if (status === "locked") return lockedEffect(shard);
   const keyspace = commandKeyspace(command);

@@ -3,6 +3,7 @@ import {
   cutMethod,
   defaultSettings,
   dumpMethods,
+  encodeDivideVersions,
   encodeExpire,
   encodeNoop,
   encodeScrubMark,
@@ -29,6 +30,7 @@ import type { GroupHost, StateMachine, StateMachineFactory } from "#raft/host";
 import { whenFetched } from "#storage";
 import type { Rpc } from "#transport";
 import type { ClockResult, ExpireApplied } from "../apply/command.ts";
+import { dividingReason } from "../apply/split.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { ExpiryLog } from "../expiry/led-shard.ts";
 import { OverdueReads } from "../expiry/overdue-reads.ts";
@@ -373,10 +375,20 @@ export class ShardService implements StateMachineFactory {
 
   /**
    * Splits a shard that this node leads. A retry after `unknown` is safe, because a split changes the epoch
-   * that it expects (R6).
+   * that it expects (R6). A large version log is first divided in the background (R142): the split is
+   * rejected meanwhile, and placement repeats its order.
    */
   split(group: GroupId, request: SplitCommand, done: (outcome: SplitOutcome) => void): void {
-    this.#proposeDrained(group, splitProposal(request), done);
+    const proposal = splitProposal(request);
+    const shard = this.#shards.get(group);
+    const isDivided = (): boolean => shard?.machine.versions.log.isDividedAt(request.boundaries) !== false;
+    if (shard === undefined || isDivided() || proposal.resultIfVoid?.(shard) !== undefined)
+      return this.#proposeDrained(group, proposal, done);
+    this.#propose(group, plainProposal(encodeDivideVersions(request.boundaries)), (outcome) => {
+      if (!("clockMicros" in outcome)) done(outcome);
+      else if (isDivided()) this.#proposeDrained(group, proposal, done);
+      else done({ kind: "refused", reason: dividingReason });
+    });
   }
 
   /** Proposes a merge step in a shard that this node leads. A retry is safe. */

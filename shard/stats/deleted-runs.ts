@@ -31,8 +31,8 @@ export function deletedEdge(
   const isHead = edge === "first";
   const outer = isHead ? shard.start : shard.end;
   if (outer.length === 0) return undefined;
-  const rows = new StoredRows(engine, "versions");
-  const live = new StoredRows(engine, "live").edgeKey(shard, edge);
+  const rows = new StoredRows(engine, shard, "versions");
+  const live = new StoredRows(engine, shard, "live").edgeKey(shard, edge);
   const boundary = live && (isHead ? boundaryBefore : boundaryAfter)(rows, shard, live);
   if (boundary === undefined) return undefined;
   const bytes = Math.round(rows.bytes(isHead ? { ...shard, end: boundary } : { ...shard, start: boundary }));

@@ -7,7 +7,8 @@ import { isInside, type Partition, queueRangeOf, slotAt, slotBoundary } from "#p
 import type { Engine } from "#storage";
 import type { KeyRange } from "../store/owned-rows.ts";
 import { liveKeysAt, StoredRows } from "../store/stored-sizes.ts";
-import { decodeVersion, versionRow } from "../store/versions.ts";
+import type { VersionLog } from "../store/version-log.ts";
+import { VersionReader } from "../store/version-reader.ts";
 import { boundaryAfter, boundaryBefore } from "./deleted-runs.ts";
 import { sizeQuantiles } from "./size-quantiles.ts";
 import { rangeBoundaries } from "./split-keys.ts";
@@ -18,6 +19,7 @@ const searchLimits = { limit: 64, maxBytes: 4 * 1024 * 1024 };
 export interface HistorySearch {
   readonly engine: Engine;
   readonly shard: KeyRange;
+  readonly log: VersionLog;
   readonly partition: Partition;
   /** A live key is lasting if it also existed at this commit time. Locks and jobs usually did not. */
   readonly lastingMicros: number;
@@ -28,7 +30,7 @@ type Candidates = readonly (Uint8Array | undefined)[];
 /** @returns the permitted boundary that divides the bytes most evenly; undefined if there is none */
 export function historyBoundary(search: HistorySearch): Uint8Array | undefined {
   const { engine, shard, partition } = search;
-  const rows = new StoredRows(engine, "all");
+  const rows = new StoredRows(engine, shard, "all");
   const candidates = partition === "hash" ? slotCandidates(search, rows) : keyCandidates(search, rows);
   let best: { readonly boundary: Uint8Array; readonly smallerBytes: number } | undefined;
   for (const boundary of candidates) {
@@ -75,9 +77,8 @@ function lastingKey(search: HistorySearch, keys: KeyRange, edge: "first" | "last
   return live.find((key) => isLasting(search, key)) ?? (finished ? undefined : live[0]);
 }
 
-function isLasting({ engine, shard, lastingMicros }: HistorySearch, liveKey: Uint8Array): boolean {
-  const start = versionRow(shard.keyspace, liveKey, lastingMicros + 1);
-  const end = versionRow(shard.keyspace, liveKey, Number.POSITIVE_INFINITY);
-  const [, nextChange] = engine.scan({ family: "meta", start, end }, { limit: 1 }).rows;
-  return nextChange === undefined || decodeVersion(nextChange).previous !== undefined;
+function isLasting({ engine, shard, log, lastingMicros }: HistorySearch, liveKey: Uint8Array): boolean {
+  const reader = new VersionReader({ rows: engine, keyspace: shard.keyspace, log });
+  const nextChange = reader.next(liveKey, lastingMicros);
+  return nextChange === undefined || nextChange.decode().previous !== undefined;
 }

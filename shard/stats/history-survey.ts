@@ -65,6 +65,7 @@ export class HistorySurvey {
       const boundary = historyBoundary({
         engine,
         shard,
+        log: this.#machine.versions.log,
         partition,
         lastingMicros: period.previousStartMicros,
       });

@@ -9,7 +9,7 @@ const shareMin = 1 / 4;
 
 /** The encoded key with the most bytes of key history; undefined if none has a quarter of them. */
 export function largestHistoryKey(engine: Engine, shard: KeyRange): Uint8Array | undefined {
-  const rows = new StoredRows(engine, "versions");
+  const rows = new StoredRows(engine, shard, "versions");
   const keyAtShare = sizeQuantiles(rows, shard);
   const quartiles = [1, 2, 3].flatMap((quartile) => keyAtShare(quartile * shareMin) ?? []);
   const before = quartiles.map((end) => rows.edgeKey({ ...shard, end }, "last"));

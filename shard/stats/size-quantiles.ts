@@ -3,8 +3,9 @@
  * @module
  */
 import { compareBytes, uintAt } from "#proto";
+import type { KeySize } from "../store/log-sample.ts";
 import type { KeyRange } from "../store/owned-rows.ts";
-import type { KeySize, StoredRows } from "../store/stored-sizes.ts";
+import type { StoredRows } from "../store/stored-sizes.ts";
 
 /** Up to these limits rows are measured exactly. For larger shards the engine's estimates are good enough. */
 const exactRows = 2048;

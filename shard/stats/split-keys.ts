@@ -41,8 +41,8 @@ const tolerance = 0.4;
 export function splitBySize(engine: Engine, shard: ShardDescriptor, spec: SplitSpec): SplitSuggestion {
   const blocked = checkSplittable(shard, spec);
   if (blocked !== undefined) return blocked;
-  const ofLive = spec.isLive && divide(new StoredRows(engine, "live"), shard, spec);
-  return ofLive?.kind === "at" ? ofLive : divide(new StoredRows(engine, "all"), shard, spec);
+  const ofLive = spec.isLive && divide(new StoredRows(engine, shard, "live"), shard, spec);
+  return ofLive?.kind === "at" ? ofLive : divide(new StoredRows(engine, shard, "all"), shard, spec);
 }
 
 function divide(rows: StoredRows, shard: ShardDescriptor, spec: SplitSpec): SplitSuggestion {

@@ -27,6 +27,18 @@ export class Budget {
     return this.#rows <= 0 || this.#bytes <= 0;
   }
 
+  /** A budget with what is left of this one. */
+  copy(): Budget {
+    return new Budget(this.#rows, this.#bytes, { endsWithPage: this.#endsWithPage });
+  }
+
+  /** Counts a row of this size. */
+  spendRow(bytes: number): void {
+    this.visitedRows += 1;
+    this.#rows -= 1;
+    this.#bytes -= bytes;
+  }
+
   /** Counts a seek as some rows. */
   spendSeek(): void {
     this.#rows -= 8;
@@ -53,9 +65,7 @@ export class Budget {
         const row = rows[i] as Uint8Array;
         const value = rows[i + 1] as Uint8Array;
         visit(row, value);
-        this.visitedRows += 1;
-        this.#rows -= 1;
-        this.#bytes -= row.length + value.length;
+        this.spendRow(row.length + value.length);
         if (this.isSpent) return row;
       }
       const last = rows.at(-2);

@@ -1,23 +1,30 @@
 import { Budget } from "./budget.ts";
+import { KeyedVersions } from "./keyed-versions.ts";
 import type { RowSource } from "./ranges.ts";
-import { VersionReader } from "./version-reader.ts";
+import { VersionReader, type VersionSource } from "./version-reader.ts";
 
 /** Whether a key has a version at a commit time, and after it none but an expiry (R78). */
-export function isLatestChange(batch: RowSource, keyspace: number, key: Uint8Array, micros: number): boolean {
-  const reader = new VersionReader(batch, keyspace);
+export function isLatestChange(source: VersionSource, key: Uint8Array, micros: number): boolean {
+  const reader = new VersionReader(source);
   let isFound = false;
-  let isChanged = false;
   for (let oldestMicros = micros; ;) {
-    const last = reader.walkChain({ key, oldestMicros }, new Budget(2, Number.POSITIVE_INFINITY), (saved) => {
+    const { versions, isCut } = reader.ofChain(
+      { key, oldestMicros },
+      new Budget(2, Number.POSITIVE_INFINITY),
+    );
+    for (const saved of versions) {
       if (saved.micros === micros) isFound = true;
-      else isChanged ||= saved.decode().kind !== "expire";
-    });
-    if (isChanged || last === undefined) return isFound && !isChanged;
-    oldestMicros = last.micros + 1;
+      else if (saved.decode().kind !== "expire") return false;
+      oldestMicros = saved.micros + 1;
+    }
+    if (!isCut) return isFound;
   }
 }
 
-/** Whether a key has a version with a commit time between two times, both excluded. */
+/**
+ * Whether an absent key has a version with a commit time between two times, both excluded. Its last version
+ * is never logged (R142).
+ */
 export function hasVersionBetween(
   batch: RowSource,
   keyspace: number,
@@ -27,5 +34,5 @@ export function hasVersionBetween(
 ): boolean {
   if (afterMicros + 1 >= beforeMicros) return false;
   const chain = { key, oldestMicros: afterMicros + 1, newestMicros: beforeMicros - 1 };
-  return new VersionReader(batch, keyspace).first(chain) !== undefined;
+  return new KeyedVersions(batch, keyspace).first(chain) !== undefined;
 }

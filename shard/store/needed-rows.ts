@@ -1,6 +1,6 @@
 import { applySliceBytes, dataKey } from "#proto";
 import { type Family, type OverlayBatch, type Range, type Rows, readEach, type ScanOptions } from "#storage";
-import type { RowBatch } from "./ranges.ts";
+import type { RowBatch, RowSource } from "./ranges.ts";
 import { expiryRow } from "./ttl-index.ts";
 
 /** Values of the default maximum size fill a slice with this many keys. */
@@ -13,8 +13,9 @@ const firstKeys = 8;
  */
 export class NeededRows implements RowBatch {
   /** The real rows, for a read whose result decides what else is needed. */
-  readonly stored: Pick<RowBatch, "get"> = {
+  readonly stored: RowSource = {
     get: (family, key) => (this.#isSpent ? undefined : this.#batch.get(family, key)),
+    scan: (range, options) => this.scan(range, options),
   };
   /** The idempotency records that the commands may add, which decide the length of the sweep. */
   records = 0;

@@ -50,6 +50,9 @@ const idempotencyRecords = metaRows(metaTags.shardIdempotency);
 const undo = metaRows(metaTags.shardUndo);
 const versions = metaRows(metaTags.shardVersions);
 const usedKeys = metaRows(metaTags.shardUsedKeys);
+/** The rows of a version log are ordered by the first key of their lane. */
+const versionBlocks = metaRows(metaTags.shardVersionBlocks);
+const versionLanes = metaRows(metaTags.shardVersionLanes);
 
 const keyed: readonly KeyedRows[] = [
   legacySessions,
@@ -58,6 +61,8 @@ const keyed: readonly KeyedRows[] = [
   undo,
   versions,
   usedKeys,
+  versionBlocks,
+  versionLanes,
   data,
 ];
 /** @param shard - undefined before the replica is initialised */
@@ -84,6 +89,7 @@ const compared: ReadonlyMap<KeyedRows, string> = new Map([
   [data, "keys"],
   [ttlIndex, "expiries"],
   [versions, "versions"],
+  [versionBlocks, "blocks of versions"],
   [undo, "snapshot rows"],
 ]);
 
@@ -109,6 +115,14 @@ export function undoRange(keys: KeyRange): Range {
 
 export function versionsRange(keys: KeyRange): Range {
   return rangeOf(versions, keys);
+}
+
+export function blocksRange(shard: KeyRange): Range {
+  return rangeOf(versionBlocks, shard);
+}
+
+export function lanesRange(shard: KeyRange): Range {
+  return rangeOf(versionLanes, shard);
 }
 
 export function idempotencyRange(shard: ShardDescriptor): Range {

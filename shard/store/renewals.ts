@@ -4,7 +4,7 @@
  * change, or else in its live row. Both outlast the renewal's version, because a sweep deletes by age (R77).
  * @module
  */
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import {
   bodyOfRow,
   concatBytes,
@@ -15,15 +15,14 @@ import {
   valueBytesOfRow,
 } from "#proto";
 import { invariant } from "#runtime";
-import type { RowSource } from "./ranges.ts";
-import { VersionReader } from "./version-reader.ts";
+import { VersionReader, type VersionSource } from "./version-reader.ts";
 import { bodyDigestBytes, type Version } from "./versions.ts";
 
 /** A version whose previous row and attribution are at most this large keeps the row, and needs no digest. */
 const wholeBytesMax = 128;
 
 function digestOf(body: Uint8Array): Uint8Array {
-  return createHash("sha256").update(body).digest().subarray(0, bodyDigestBytes);
+  return hash("sha256", body, "buffer").subarray(0, bodyDigestBytes);
 }
 
 /** Whether a value row has the content type and the value of `stored`. */
@@ -48,14 +47,12 @@ export function withoutKeptBody(version: Version, next: StoredValue): Version {
 
 /** Reads the rows that versions have replaced, for one request. */
 export class ReplacedRows {
-  readonly #source: RowSource;
-  readonly #keyspace: number;
+  readonly #source: VersionSource;
   /** The body that was found last. Consecutive renewals of a key share it. */
   #last: { readonly digest: Uint8Array; readonly body: Uint8Array } | undefined;
 
-  constructor(source: RowSource, keyspace: number) {
+  constructor(source: VersionSource) {
     this.#source = source;
-    this.#keyspace = keyspace;
   }
 
   /**
@@ -66,7 +63,7 @@ export class ReplacedRows {
   of(key: Uint8Array, micros: number, { previous, bodyDigest: digest }: Version): Uint8Array | undefined {
     if (previous === undefined || digest === undefined) return previous;
     if (this.#last === undefined || !equalBytes(this.#last.digest, digest)) {
-      const live = this.#source.get("data", dataKey(this.#keyspace, key));
+      const live = this.#source.rows.get("data", dataKey(this.#source.keyspace, key));
       const body = bodyWith(digest, live) ?? this.#search(key, micros, digest);
       if (body === undefined) return undefined;
       this.#last = { digest, body };
@@ -75,21 +72,21 @@ export class ReplacedRows {
   }
 
   /**
-   * Finds the end of a run of renewals by bisecting the time, so that the cost grows only with the logarithm
-   * of their number (R13). Throughout, the key has the body after `lowMicros`, and loses it before
-   * `highMicros`.
+   * Finds the last of consecutive renewals by bisecting the time of the keyed versions, so that the cost grows
+   * only with the logarithm of their number (R13). Throughout, the key has the body after `lowMicros`, and
+   * its first keyed version from `highMicros` on has another.
    */
   #search(key: Uint8Array, afterMicros: number, digest: Uint8Array): Uint8Array | undefined {
-    const reader = new VersionReader(this.#source, this.#keyspace);
+    const reader = new VersionReader(this.#source);
     let lowMicros = afterMicros;
     let highMicros = Number.POSITIVE_INFINITY;
     // The newest version comes first: it has the body of a session that has expired.
     for (let probe = 0; lowMicros + 1 < highMicros; probe++) {
-      // Every other probe takes the next version, which ends a short run however long ago it was.
+      // Every other probe takes the next version, which ends a short sequence however long ago it was.
       const isHalving = probe > 0 && probe % 2 === 0;
       const fromMicros = lowMicros + (isHalving ? Math.floor((highMicros - lowMicros) / 2) : 1);
       const isNewestFirst = probe === 0;
-      const saved = reader.first({
+      const saved = reader.keyed.first({
         key,
         oldestMicros: fromMicros,
         newestMicros: highMicros - 1,
@@ -105,7 +102,9 @@ export class ReplacedRows {
       if (bodyDigest !== undefined && equalBytes(bodyDigest, digest)) lowMicros = saved.micros;
       else highMicros = isNewestFirst ? saved.micros : fromMicros;
     }
-    return undefined;
+    // No keyed version has the body, so a logged put has replaced it before the next of them.
+    const logged = reader.runAfter(key, lowMicros).map((saved) => saved.decode());
+    return bodyWith(digest, logged.find(({ bodyDigest }) => bodyDigest === undefined)?.previous);
   }
 }
 

@@ -2,10 +2,12 @@
  * What the keys of a range occupy: their user rows and their versions. Keys are encoded keys.
  * @module
  */
-import { compareBytes, encodedKeyOf, equalBytes, keyAfter, metaTags } from "#proto";
+import { compareBytes, encodedKeyOf, equalBytes, inRange, keyAfter, metaTags } from "#proto";
 import type { Engine } from "#storage";
-import { dataRange, type KeyRange, versionsRange } from "./owned-rows.ts";
+import { type KeySize, sampleLog } from "./log-sample.ts";
+import { blocksRange, dataRange, type KeyRange, versionsRange } from "./owned-rows.ts";
 import { keyOfSaved } from "./past-rows.ts";
+import { VersionLog } from "./version-log.ts";
 
 /** Each kind of row that counts, with the key of such a row. */
 const liveRows = { rangeOf: dataRange, keyOf: encodedKeyOf };
@@ -22,29 +24,38 @@ export interface StoredSize {
   readonly isOneKey?: true;
 }
 
-/** @param hasVersions - false saves a second estimate */
-export function estimateTotals(engine: Engine, keys: KeyRange, hasVersions: boolean): StoredSize {
-  const live = engine.approximateSize(dataRange(keys));
+/** What an estimate needs of a shard's key history. */
+interface History {
+  /** False saves the estimates of versions. */
+  readonly hasVersions: boolean;
+  readonly log: VersionLog;
+}
+
+export function estimateTotals(engine: Engine, shard: KeyRange, { hasVersions, log }: History): StoredSize {
+  const live = engine.approximateSize(dataRange(shard));
   if (!hasVersions) return live;
-  const versionBytes = engine.approximateSize(versionsRange(keys)).bytes;
+  const keyedBytes = engine.approximateSize(versionsRange(shard)).bytes;
+  const closedBytes = log.isEmpty ? 0 : engine.approximateSize(blocksRange(shard)).bytes;
+  const versionBytes = log.lanes.reduce((sum, lane) => sum + lane.openBytes, keyedBytes + closedBytes);
   return { keys: live.keys, bytes: live.bytes + versionBytes, versionBytes };
 }
 
 /** Like `estimateTotals`, and reads whether one key has all the rows. */
-export function estimateSize(engine: Engine, keys: KeyRange, hasVersions: boolean): StoredSize {
-  const size = estimateTotals(engine, keys, hasVersions);
-  const rows = new StoredRows(engine, "all");
-  const first = hasVersions && size.keys <= 1 ? rows.edgeKey(keys, "first") : undefined;
+export function estimateSize(engine: Engine, shard: KeyRange, history: History): StoredSize {
+  const size = estimateTotals(engine, shard, history);
+  const rows = new StoredRows(engine, shard, "all");
+  const first = history.hasVersions && size.keys <= 1 ? rows.edgeKey(shard, "first") : undefined;
   if (first === undefined) return size;
-  const isOneKey = rows.edgeKey({ ...keys, start: keyAfter(first) }, "first") === undefined;
+  const isOneKey = rows.edgeKey({ ...shard, start: keyAfter(first) }, "first") === undefined;
   return isOneKey ? { ...size, isOneKey } : size;
 }
 
 /** Estimates the versions of all shards of a node. */
 export function allVersionBytes(engine: Engine): number {
-  const tag = metaTags.shardVersions;
-  return engine.approximateSize({ family: "meta", start: Uint8Array.of(tag), end: Uint8Array.of(tag + 1) })
-    .bytes;
+  const bytesOf = (tag: number): number =>
+    engine.approximateSize({ family: "meta", start: Uint8Array.of(tag), end: Uint8Array.of(tag + 1) }).bytes;
+  const { shardVersions, shardVersionBlocks, shardVersionLanes } = metaTags;
+  return bytesOf(shardVersions) + bytesOf(shardVersionBlocks) + bytesOf(shardVersionLanes);
 }
 
 /** The live keys of a range, from one of its ends. `finished` is false if the limits have left some out. */
@@ -59,28 +70,32 @@ export function liveKeysAt(
   return { live, finished };
 }
 
-export interface KeySize {
-  /** A view. */
-  readonly key: Uint8Array;
-  readonly bytes: number;
-}
-
-/** Measures the user rows of ranges, their versions, or both. */
+/** Measures the user rows of ranges within a shard, their versions, or both. */
 export class StoredRows {
   readonly #engine: Engine;
+  readonly #shard: KeyRange;
   readonly #counted: typeof selections.all;
+  #logSample: readonly KeySize[] | undefined;
 
-  constructor(engine: Engine, selection: "live" | "versions" | "all") {
+  constructor(engine: Engine, shard: KeyRange, selection: "live" | "versions" | "all") {
     this.#engine = engine;
+    this.#shard = shard;
     this.#counted = selections[selection];
+    if (selection === "live") this.#logSample = [];
   }
 
   /** An estimate. */
   bytes(keys: KeyRange): number {
+    const loggedBytes = this.#logged(keys).reduce((sum, { bytes }) => sum + bytes, 0);
     return this.#counted.reduce(
       (sum, { rangeOf }) => sum + this.#engine.approximateSize(rangeOf(keys)).bytes,
-      0,
+      loggedBytes,
     );
+  }
+
+  #logged({ start, end }: KeyRange): KeySize[] {
+    this.#logSample ??= sampleLog(this.#engine, new VersionLog().load(this.#engine, this.#shard));
+    return this.#logSample.filter(({ key }) => inRange(key, start, end));
   }
 
   /** The stored size of every key of a range, in order; undefined if a kind of row exceeds the limits. */
@@ -98,6 +113,7 @@ export class StoredRows {
         rowSizes.push({ key: keyOf(row), bytes: row.length + value.length });
       }
     }
+    rowSizes.push(...this.#logged(keys));
     const sizes: KeySize[] = [];
     for (const { key, bytes } of rowSizes.sort((a, b) => compareBytes(a.key, b.key))) {
       const last = sizes.at(-1);
@@ -107,7 +123,7 @@ export class StoredRows {
     return sizes;
   }
 
-  /** The first or last key of a range that has a row. */
+  /** The first or last key of a range that has a row. A key with logged versions has a live or keyed one. */
   edgeKey(keys: KeyRange, edge: "first" | "last"): Uint8Array | undefined {
     if (keys.end.length > 0 && equalBytes(keys.start, keys.end)) return undefined;
     const found = this.#counted.flatMap(({ rangeOf, keyOf }) => {

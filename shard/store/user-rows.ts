@@ -9,6 +9,12 @@ import { dataRange, type KeyRange } from "./owned-rows.ts";
  * @module
  */
 
+/** An encoded key, and its value row. */
+export interface StoredRow {
+  readonly key: Uint8Array;
+  readonly row: Uint8Array;
+}
+
 export interface KeyRead {
   /** The key's stored row; undefined if the key is absent. */
   readonly row: Uint8Array | undefined;

@@ -2,7 +2,7 @@
  * Deletes the versions of some keys ahead of their time. A read of the past takes the previous row of the
  * first later version, or else the live row, so it must find either the right row or none (R77). A key's
  * versions are therefore deleted newest first, and a key that exists keeps its newest, without the previous
- * row.
+ * row. A run of logged versions is deleted with the version that names it, or nothing would find it (R142).
  * @module
  */
 import {
@@ -15,41 +15,78 @@ import {
   revisionOfRow,
 } from "#proto";
 import { invariant } from "#runtime";
-import { keyText } from "#storage";
+import { keyText, readEach } from "#storage";
 import type { Budget } from "./budget.ts";
+import { LogReader } from "./log-reader.ts";
 import { type KeyRange, undoRange } from "./owned-rows.ts";
 import { absentRow, keyOfSaved } from "./past-rows.ts";
 import type { RowBatch } from "./ranges.ts";
+import type { SavedVersion } from "./saved-version.ts";
 import { walkLiveRows } from "./slice-keys.ts";
 import { walkSelection } from "./slot-spans.ts";
-import { type SavedVersion, VersionReader } from "./version-reader.ts";
+import type { RowWriter } from "./state-rows.ts";
+import type { StoredRow } from "./user-rows.ts";
+import { VersionReader, type VersionSource } from "./version-reader.ts";
 import { budgetOf } from "./version-sweep.ts";
+import { versionRow } from "./versions.ts";
 
 const slices = 4;
+/** A loaded block of the log is also written again, so one command takes at most 256 (R13). */
+const blockCostBytes = 16 * 1024;
+
+/** One command's access to the versions of a shard. */
+interface Purging {
+  readonly batch: RowBatch;
+  readonly keyspace: number;
+  readonly reader: VersionReader;
+}
 
 /**
  * Purges a bounded number of rows (R13).
- * @param shard - holds the start of the span
+ * @param source - of a shard that holds the start of the span
  * @param live - what `readLiveRows` has found in the span
  * @param isBounded - the live rows that it reads count too (R115)
  * @returns the encoded key at which the span continues; undefined at its end
  */
 export function purgeVersions(
   batch: RowBatch,
-  shard: KeyRange,
+  source: VersionSource & KeyRange,
   purge: PurgeSlice,
   live: LiveRows,
   isBounded: boolean,
 ): Uint8Array | undefined {
   const budget = budgetOf(slices);
   const { span, untilMicros } = purge;
-  return walkSelection(shard, purge, budget, {
+  const reader = new VersionReader(source, blockCostBytes);
+  const purging = { batch, keyspace: source.keyspace, reader };
+  const rest = walkSelection(source, purge, budget, {
     visit: (keys) =>
       untilMicros !== undefined && equalBytes(keys.start, span.start)
-        ? purgeLongChain(batch, keys.keyspace, keys.start, untilMicros)
-        : purgeKeys(batch, keys, live, budget, isBounded),
-    ...new VersionReader(batch, shard.keyspace).probe,
+        ? purgeLongChain(purging, keys.start, untilMicros)
+        : purgeKeys(purging, keys, live, budget, isBounded),
+    ...reader.probe(),
   });
+  reader.writeErasures(batch);
+  return rest;
+}
+
+/**
+ * Makes the latest versions of some keys keyed. The delete before a purge saves no version, and only the
+ * deleted row names its key's last run (R142).
+ * @returns the commit time of the oldest version that has moved; infinite if none has
+ */
+export function unlogLatest(tx: RowWriter, source: VersionSource, stored: readonly StoredRow[]): number {
+  const reader = new LogReader(source.rows, source.log);
+  let oldestMicros = Number.POSITIVE_INFINITY;
+  readEach(stored, ({ key, row }) => {
+    const record = reader.find(key, revisionOfRow(row));
+    if (record === undefined) return;
+    tx.put("meta", versionRow(source.keyspace, key, record.micros), record.value);
+    reader.replace(record);
+    oldestMicros = Math.min(oldestMicros, record.micros);
+  });
+  reader.write(tx);
+  return oldestMicros;
 }
 
 /** What a bounded number of the live rows of a purge show (R13). */
@@ -94,35 +131,22 @@ export function purgeUndoRows(batch: RowBatch, shard: KeyRange, purge: Purge): U
 
 /** @returns the key at which to continue, if the budget ends first */
 function purgeKeys(
-  batch: RowBatch,
+  purging: Purging,
   keys: KeyRange,
   live: LiveRows,
   budget: Budget,
   isBounded: boolean,
 ): Uint8Array | undefined {
-  const { keyspace } = keys;
-  const purgeChain = (versions: SavedVersion[]): void => {
-    const key = versions[0]?.encodedKey();
-    if (key === undefined) return;
+  const { batch, keyspace, reader } = purging;
+  let hasPurged = false;
+  const rest = reader.walkKeys(keys, budget, (key, versions) => {
     // Nearly all purged keys are deleted, and in a large range the lookup of each would read the disk.
     const row = live.mayExist(key) ? batch.get("data", dataKey(keyspace, key)) : undefined;
     purgeNewest(batch, versions.reverse(), row !== undefined);
     if (isBounded) budget.spendBytes(row?.length ?? 0);
-  };
-  let chain: SavedVersion[] = [];
-  let hasPurged = false;
-  const last = new VersionReader(batch, keyspace).walkKeys(keys, budget, (saved) => {
-    if (chain[0]?.hasKeyOf(saved) === false) {
-      purgeChain(chain);
-      chain = [];
-      hasPurged = true;
-    }
-    chain.push(saved);
+    hasPurged = true;
   });
-  if (last !== undefined)
-    return hasPurged ? last.encodedKey() : purgeLongChain(batch, keyspace, last.encodedKey());
-  purgeChain(chain);
-  return undefined;
+  return rest === undefined || hasPurged ? rest : purgeLongChain(purging, rest);
 }
 
 /**
@@ -131,23 +155,20 @@ function purgeKeys(
  * @returns the key at which to continue
  */
 function purgeLongChain(
-  batch: RowBatch,
-  keyspace: number,
+  { batch, keyspace, reader }: Purging,
   key: Uint8Array,
   untilMicros?: number,
 ): Uint8Array {
-  const versions: SavedVersion[] = [];
-  const reader = new VersionReader(batch, keyspace);
-  const next = untilMicros === undefined ? undefined : reader.first({ key, oldestMicros: untilMicros + 1 });
+  const next = untilMicros === undefined ? undefined : reader.next(key, untilMicros);
   const chain = { key, newestMicros: next?.micros ?? Number.POSITIVE_INFINITY, isNewestFirst: true };
-  const last = reader.walkChain(chain, budgetOf(slices), (saved) => versions.push(saved));
+  const { versions, isCut } = reader.ofChain(chain, budgetOf(slices));
   const kind = next?.decode().kind;
   const exists =
     kind === undefined
       ? batch.get("data", dataKey(keyspace, key)) !== undefined
       : kind === "put" || kind === "touch";
   purgeNewest(batch, versions, exists);
-  return last === undefined ? keyAfter(key) : key;
+  return isCut ? key : keyAfter(key);
 }
 
 /**
@@ -159,7 +180,7 @@ function purgeNewest(batch: RowBatch, versions: readonly SavedVersion[], exists:
   const oldest = versions.at(-1);
   if (newest === undefined || oldest === undefined) return;
   invariant(
-    newest.hasKeyOf(oldest) && newest.micros >= oldest.micros,
+    equalBytes(newest.key, oldest.key) && newest.micros >= oldest.micros,
     "the versions of one key are purged newest first (R77)",
   );
   for (const saved of versions) {

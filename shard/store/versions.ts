@@ -1,7 +1,8 @@
 /**
- * Version rows: `tag | keyspace | escaped key | f64 commit time` → a change of the key, and the user row that
- * it replaced. They are ordered by user key, so splits and merges rewrite none. At a time T, a key has the
- * previous row of its first version after T, or else its live row.
+ * Keyed versions: `tag | keyspace | escaped key | f64 commit time` → a change of the key, and the user row
+ * that it replaced. They are ordered by user key, so splits and merges rewrite none. Most versions of puts
+ * are in the version log instead, with the same layout (`log-blocks.ts`). At a time T, a key has the previous
+ * row of its first version after T, or else its live row.
  *
  * ```
  * u8 kind | u16 extent | f64 revision | u8 length, author | u8 length, action | [previous value row]
@@ -38,6 +39,7 @@ export interface Version extends Attribution {
 
 export const bodyDigestBytes = 16;
 const digestFlag = 0x80;
+const revisionAt = 3;
 const authorAt = 11;
 
 export function versionRow(keyspace: number, key: Uint8Array, commitMicros: number): Uint8Array {
@@ -62,8 +64,8 @@ export function saveVersion(
 }
 
 /** A purged version says only that the key has existed since this change. */
-export function withoutPrevious(value: Uint8Array): Uint8Array {
-  return encodeVersion({ ...decodeVersion(value), kind: "put", previous: undefined, bodyDigest: undefined });
+export function withoutPrevious(version: Version): Version {
+  return { ...version, kind: "put", previous: undefined, bodyDigest: undefined };
 }
 
 /**
@@ -103,21 +105,39 @@ export function restoreBody(batch: OverlayBatch, row: Uint8Array, live: Uint8Arr
   return Math.max(0, restored.length - value.length);
 }
 
-function encodeVersion({ kind, extent, revision, by, action, previous, bodyDigest }: Version): Uint8Array {
-  const actionAt = authorAt + 1 + by.length;
-  const previousAt = actionAt + 1 + action.length;
-  const digestAt = previousAt + (previous?.length ?? 0);
-  const value = Buffer.allocUnsafe(digestAt + (bodyDigest?.length ?? 0));
-  value[0] = 1 + versionKinds.indexOf(kind) + (bodyDigest === undefined ? 0 : digestFlag);
-  value.writeUInt16BE(extent, 1);
-  value.writeDoubleBE(revision, 3);
-  value[authorAt] = by.length;
-  if (by !== "") value.write(by, authorAt + 1, "latin1");
-  value[actionAt] = action.length;
-  if (action !== "") value.write(action, actionAt + 1, "latin1");
-  if (previous !== undefined) value.set(previous, previousAt);
-  if (bodyDigest !== undefined) value.set(bodyDigest, digestAt);
+export function encodedVersionBytes({ by, action, previous, bodyDigest }: Version): number {
+  return authorAt + 2 + by.length + action.length + (previous?.length ?? 0) + (bodyDigest?.length ?? 0);
+}
+
+export function encodeVersion(version: Version): Uint8Array {
+  const value = Buffer.allocUnsafe(encodedVersionBytes(version));
+  writeVersion(value, 0, version);
   return value;
+}
+
+/** Writes `encodedVersionBytes` bytes. */
+export function writeVersion(to: Buffer, start: number, version: Version): void {
+  const { kind, extent, revision, by, action, previous, bodyDigest } = version;
+  const actionAt = start + authorAt + 1 + by.length;
+  const previousAt = actionAt + 1 + action.length;
+  to[start] = 1 + versionKinds.indexOf(kind) + (bodyDigest === undefined ? 0 : digestFlag);
+  to.writeUInt16BE(extent, start + 1);
+  to.writeDoubleBE(revision, start + revisionAt);
+  to[start + authorAt] = by.length;
+  if (by !== "") to.write(by, start + authorAt + 1, "latin1");
+  to[actionAt] = action.length;
+  if (action !== "") to.write(action, actionAt + 1, "latin1");
+  if (previous !== undefined) to.set(previous, previousAt);
+  if (bodyDigest !== undefined) to.set(bodyDigest, previousAt + (previous?.length ?? 0));
+}
+
+/**
+ * Reads only the revision of the version from `start` to `end`.
+ * @throws ProtocolError
+ */
+export function revisionOfVersion(bytes: Buffer, start: number, end: number): number {
+  if (start + authorAt > end) throw new ProtocolError("version row: too short");
+  return bytes.readDoubleBE(start + revisionAt);
 }
 
 /** @throws ProtocolError; `previous` is a view */
@@ -134,7 +154,7 @@ export function decodeVersion(value: Uint8Array): Version {
   return {
     kind,
     extent: head.readUInt16BE(1),
-    revision: head.readDoubleBE(3),
+    revision: head.readDoubleBE(revisionAt),
     by: head.toString("latin1", authorAt + 1, actionAt),
     action: head.toString("latin1", actionAt + 1),
     previous: previousAt === digestAt ? undefined : value.subarray(previousAt, digestAt),

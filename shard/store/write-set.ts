@@ -19,9 +19,10 @@ import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { LoggedCommit } from "./change-log.ts";
 import { hasVersionBetween } from "./latest-change.ts";
+import type { KeyRange } from "./owned-rows.ts";
 import { hasBodyOf, withoutKeptBody } from "./renewals.ts";
 import { expiryRow, expiryValue, hasEntryBetween, indexedExpiryMs, markOf } from "./ttl-index.ts";
-import { storedExpiryMs } from "./user-rows.ts";
+import { type StoredRow, storedExpiryMs } from "./user-rows.ts";
 import { amendVersion, restoreBody, type Version, type VersionKind, versionRow } from "./versions.ts";
 
 /** The source of a write set's changes. Only a transaction over several shards has more than attribution. */
@@ -54,11 +55,25 @@ export interface TtlObserver {
   watermarkRaised(group: GroupId): void;
 }
 
+/** A change of an encoded key, for key history. */
+export interface SavedChange {
+  readonly shard: KeyRange;
+  readonly key: Uint8Array;
+  /** The commit time. */
+  readonly micros: number;
+  readonly version: Version;
+  /** An entry of cluster version 10 may amend its versions, and an earlier build may apply it. */
+  readonly mustBeKeyed: boolean;
+}
+
 /** The parts of a shard's state that a write set uses. */
 export interface WriteTarget {
   readonly group: GroupId;
   readonly clockMicros: number;
   readonly resolvedMicros: number;
+  readonly currentDescriptor: KeyRange;
+  /** Whether the entry that is being applied may add to the version log. */
+  readonly separatesWrites: boolean;
   /** Advances the clock to `entryMicros`, and by at least 1 µs. */
   nextTimestamp(entryMicros: number): void;
   /** The change log. `row` is the key of the row in `data`. */
@@ -81,15 +96,10 @@ export interface WriteTarget {
     readonly limits: Pick<HistoryLimits, "isCompact"> | undefined;
     count(micros: number, bytes: number): void;
     extentOf(keys: readonly Uint8Array[]): Extent;
-    save(batch: OverlayBatch, keyspace: number, key: Uint8Array, micros: number, version: Version): void;
+    save(batch: OverlayBatch, change: SavedChange): void;
+    beforePurgeDelete(batch: OverlayBatch, keyspace: number, stored: readonly StoredRow[]): void;
   };
   readonly ttls: TtlObserver | undefined;
-}
-
-/** An encoded key, and the value row that a scan has found for it. */
-export interface StoredRow {
-  readonly key: Uint8Array;
-  readonly row: Uint8Array;
 }
 
 type StagedChange = { readonly key: Uint8Array; readonly revision: number } & (
@@ -179,6 +189,9 @@ export class WriteSet {
     const last = stored.at(-1)?.key;
     if (first === undefined || last === undefined) return;
     const isUnmarked = !hasEntryBetween(this.#batch, this.#keyspace, first, last);
+    const { versions } = this.#shard;
+    if (this.#origin.isPurge === true && versions.isActive)
+      versions.beforePurgeDelete(this.#batch, this.#keyspace, stored);
     for (const { key, row } of stored) {
       this.#stage({ kind: "delete", key, revision: this.nextRevision(), isStored: true, isUnmarked, row });
       this.commit();
@@ -284,12 +297,20 @@ export class WriteSet {
     if (this.#isVoid(change) && !this.#hasEarlierVersion(key)) return;
     const kind = this.#kindOf(change);
     if (this.#savedKeys?.has(latin1Of(key)) === true && this.#amendVersion(change, row, micros)) return;
-    const { versions } = this.#shard;
+    const { versions, currentDescriptor: shard, separatesWrites } = this.#shard;
     const scanned = change.kind === "delete" ? change.row : undefined;
     const whole = { kind, extent, revision, by, action, previous: scanned ?? this.#batch.get("data", row) };
     const renewed = this.#renewedValue(change);
     const version = renewed === undefined ? whole : withoutKeptBody(whole, renewed);
-    versions.save(this.#batch, this.#keyspace, key, micros, version);
+    versions.save(this.#batch, { shard, key, micros, version, mustBeKeyed: !separatesWrites });
+  }
+
+  /** `deleteStored` has reported its rows together, so that each block of the log is written once. */
+  #beforePurgeDelete(change: StagedChange, dataRow: Uint8Array): void {
+    if (change.kind === "delete" && change.row !== undefined) return;
+    const row = this.#batch.get("data", dataRow);
+    if (row !== undefined)
+      this.#shard.versions.beforePurgeDelete(this.#batch, this.#keyspace, [{ key: change.key, row }]);
   }
 
   /** The value of a change that may only renew its key: a touch, or a put with a TTL or a lease. */
@@ -362,7 +383,8 @@ export class WriteSet {
     const row = dataKey(this.#keyspace, key);
     // Without a saved row, earlier times find the key absent, as they will after its purge (R120).
     const isPurged = this.#origin.isPurge === true && change.kind !== "put" && change.kind !== "encodedPut";
-    if (saved !== undefined && !isPurged) this.#saveVersion(change, row, saved);
+    if (saved !== undefined && isPurged) this.#beforePurgeDelete(change, row);
+    else if (saved !== undefined) this.#saveVersion(change, row, saved);
     if (change.kind === "absentDelete") return;
     const { cuts } = this.#shard;
     if (isPurged) cuts.endHold();

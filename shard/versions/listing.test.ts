@@ -17,9 +17,11 @@ import {
 import type { Engine } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { stateAtTime } from "../apply/read-state.ts";
+import { dataRange } from "../store/owned-rows.ts";
 import type { RowSource } from "../store/ranges.ts";
 import { readPage } from "../store/scan.ts";
 import { readKey } from "../store/user-rows.ts";
+import { VersionLog } from "../store/version-log.ts";
 import { saveVersion } from "../store/versions.ts";
 import { testDescriptor, writeRows } from "../testing/replica-fixture.ts";
 import { VersionListing } from "./listing.ts";
@@ -45,15 +47,18 @@ class Fixture implements RowSource {
   seeks = 0;
   readonly #engine: Engine = openMemory(new MemoryDisk());
   readonly #isHashed: boolean;
+  readonly source = { rows: this, keyspace: 1, log: new VersionLog() };
 
-  constructor(changes: readonly Change[], isHashed = false) {
+  constructor(changes: readonly Change[], isHashed = false, isLogged = false) {
     this.#isHashed = isHashed;
     writeRows(this.#engine, (tx) => {
       for (const [i, [name, text]] of changes.entries()) {
         const [key, revision] = [this.encoded(name), firstMicros + i];
         const kind = text === "" ? "delete" : "put";
         const previous = tx.get("data", dataKey(1, key));
-        saveVersion(tx, 1, key, revision, { kind, extent: 1, revision, by: "", action: "", previous });
+        const version = { kind, extent: 1, revision, by: "", action: "", previous } as const;
+        if (!isLogged || this.source.log.append(tx, shard, key, revision, version) === 0)
+          saveVersion(tx, 1, key, revision, version);
         const row = encodeValueRow({ revision, contentType: "", value: Buffer.from(text) });
         if (text === "") tx.delete("data", dataKey(1, key));
         else tx.put("data", dataKey(1, key), row);
@@ -79,7 +84,7 @@ class Fixture implements RowSource {
     const all = { from: { key: noBytes }, end: noBytes, keys, afterKey: undefined };
     const request = { ...read, ...all, order: "time", rows: "after", limit: 10, ...more } as const;
     const window = { earliestMicros: 0, clockMicros: 1e9, isNearLimit: false };
-    return new VersionListing(this, request, shard, window).read();
+    return new VersionListing(this.source, request, shard, window).read();
   }
 
   /** All slices. */
@@ -100,7 +105,7 @@ class Fixture implements RowSource {
       const where = this.#isHashed ? { start: noBytes, end: noBytes, keys: { ...bounds, slots } } : bounds;
       const shape = { reverse, limit, maxBytes: 2 ** 20, strict: false, keysOnly: false };
       const request: ScanRequest = { ...read, ...where, ...shape };
-      const state = stateAtTime(this, 1, micros);
+      const state = stateAtTime(this.source, micros);
       const { rows, rest } = readPage(state.rows, request, shard, state.watermarkMs);
       for (let i = 0; i < rows.length; i += 2)
         found.push(
@@ -128,11 +133,11 @@ const histories = fc
   .map((runs) =>
     runs
       .flatMap(([key, length]) => Array.from({ length }, () => key))
-      .map((key, i): Change => [key, i % 5 === 3 ? "" : `v${i}`]),
+      .map((key, i): Change => [key, i % 23 === 3 || i % 46 === 4 ? "" : `v${i}`]),
   );
 const limits = fc.constantFrom(1, 3, 50, 1_000);
 
-describe("against a model", () => {
+describe.each([false, true])("against a model; with a version log: %s", (isLogged) => {
   it("R77: a scan at a time has each key's last value up to it", async () => {
     await fc.assert(
       fc.property(
@@ -145,9 +150,9 @@ describe("against a model", () => {
           const last = at % changes.length;
           const state = [...new Map(changes.slice(0, last + 1))].filter(([, value]) => value !== "");
           state.sort(([a], [b]) => (a < b === reverse ? 1 : -1));
-          expect(new Fixture(changes, isHashed).stateAt(firstMicros + last, limit, reverse)).toEqual(
-            state.map(([key, value]) => `${key}=${value}`),
-          );
+          expect(
+            new Fixture(changes, isHashed, isLogged).stateAt(firstMicros + last, limit, reverse),
+          ).toEqual(state.map(([key, value]) => `${key}=${value}`));
         },
       ),
       { numRuns: 60 },
@@ -163,7 +168,7 @@ describe("against a model", () => {
         limits,
         fc.boolean(),
         (changes, skip, count, limit, isHashed) => {
-          const fixture = new Fixture(changes, isHashed);
+          const fixture = new Fixture(changes, isHashed, isLogged);
           const bounds = { start: Buffer.from("a\0"), end: Buffer.from("e") };
           const request = {
             ...(isHashed ? { keys: bounds } : {}),
@@ -196,7 +201,7 @@ it("R13: the versions of a hot key are skipped by seeks", () => {
   const hot = Array.from({ length: 10_000 }, (_, i): Change => ["hot", `v${i}`]);
   const fixture = new Fixture([["a", "1"], ["z", "1"], ...hot]);
   const micros = firstMicros + 5_002;
-  const state = stateAtTime(fixture, 1, micros);
+  const state = stateAtTime(fixture.source, micros);
   expect(valueOfRow(readKey(state.rows, 1, Buffer.from("hot"), state.watermarkMs).row)).toBe("v5000");
   expect([fixture.seeks, fixture.rows]).toEqual([1, 1]);
   for (const reverse of [false, true])
@@ -213,6 +218,39 @@ it("R13: the versions of a hot key are skipped by seeks", () => {
   fixture.rows = 0;
   expect(fixture.slice({ by: "ada" }).rest).toBeDefined();
   expect(fixture.rows).toBeLessThan(6_000);
+});
+
+it("R142: a read of a hot key follows one run of its logged versions", () => {
+  const hot = Array.from({ length: 10_000 }, (_, i): Change => ["hot", `v${i}`]);
+  const fixture = new Fixture(hot, false, true);
+  for (let i = 0; i < 10_000; i += 97) {
+    const { rows, watermarkMs } = stateAtTime(fixture.source, firstMicros + i);
+    fixture.seeks = 0;
+    expect(valueOfRow(readKey(rows, 1, Buffer.from("hot"), watermarkMs).row)).toBe(`v${i}`);
+    expect(fixture.seeks).toBeLessThan(6);
+  }
+});
+
+it.each([false, true])("a listing of few changes does not pass all live rows; hashed: %s", (isHashed) => {
+  const loaded = Array.from({ length: 20_000 }, (_, i): Change => [`k${i}`, "old"]);
+  const changed = ["k7", "k19999", "k12345", "k7"].map((key): Change => [key, "new"]);
+  const fixture = new Fixture([...loaded, ...changed], isHashed, true);
+  const since = { sinceMicros: firstMicros + loaded.length };
+  for (const order of ["key", "time"] as const) expect(fixture.list({ ...since, order })).toHaveLength(4);
+  expect(fixture.rows).toBeLessThan(500);
+  expect(fixture.list({ order: "key", limit: 500 })).toHaveLength(20_004);
+});
+
+it("R13: a scan of the past ends its page after a bounded number of blocks", () => {
+  const changes = Array.from(
+    { length: 30_000 },
+    (_, i): Change => [`k${(i * 7_919) % 1_000}`, "v".repeat(300)],
+  );
+  const fixture = new Fixture(changes, false, true);
+  const { rows } = stateAtTime(fixture.source, firstMicros + 999);
+  const page = rows.scan(dataRange(shard), { limit: 1_000 });
+  expect([page.finished, page.rows.length > 0, fixture.seeks < 700]).toEqual([false, true, true]);
+  expect(fixture.stateAt(firstMicros + 999, 1_000, false)).toHaveLength(1_000);
 });
 
 it("a listing by key seeks once for each chunk, not for each version", () => {

@@ -17,13 +17,14 @@ import {
   type VersionsRequest,
   type VersionsSlice,
 } from "#proto";
-import { type Range, type Rows, readEach, type ScanOptions, withReadAhead } from "#storage";
+import { type Family, type Range, type Rows, readEach, type ScanOptions, withReadAhead } from "#storage";
 import { Budget } from "../store/budget.ts";
 import { itemsAhead, metered, type RowSource } from "../store/ranges.ts";
 import { ReplacedRows } from "../store/renewals.ts";
+import type { SavedVersion } from "../store/saved-version.ts";
 import { nextSlotStart, readSlotsAhead, spanInSlot } from "../store/slot-spans.ts";
 import { readKey } from "../store/user-rows.ts";
-import { type SavedVersion, VersionReader } from "../store/version-reader.ts";
+import { VersionReader, type VersionSource } from "../store/version-reader.ts";
 import type { Version } from "../store/versions.ts";
 
 const chunk = { rows: 128, bytes: 256 * 1024 };
@@ -56,7 +57,7 @@ export class VersionListing {
   /** The work so far, in bytes read. */
   work = 0;
   #scannedRows = 0;
-  readonly #engine: RowSource;
+  readonly #source: VersionSource;
   readonly #reader: VersionReader;
   readonly #replaced: ReplacedRows;
   /** The work of finding the bodies of renewals. */
@@ -73,17 +74,17 @@ export class VersionListing {
   readonly #selected: Selected[] = [];
 
   /** @param shard - holds the request's first key */
-  constructor(engine: RowSource, request: VersionsRequest, shard: ShardDescriptor, window: Window) {
-    this.#engine = engine;
+  constructor(source: VersionSource, request: VersionsRequest, shard: ShardDescriptor, window: Window) {
+    this.#source = source;
     const charged: RowSource = {
-      get: (family, row) => engine.get(family, row),
+      get: (family, row) => this.#get(family, row),
       scan: (range, options) => this.#scan(range, options),
     };
-    this.#reader = new VersionReader(charged, request.keyspace);
-    const searched = metered(engine, cost.seek, (bytes) => {
+    this.#reader = new VersionReader({ ...source, rows: charged });
+    const searched = metered(source.rows, cost.seek, (bytes) => {
       this.#searchBytes += bytes;
     });
-    this.#replaced = new ReplacedRows(searched, request.keyspace);
+    this.#replaced = new ReplacedRows({ ...source, rows: searched });
     this.#request = request;
     this.#window = window;
     this.#isNewestFirst = request.order === "time";
@@ -138,7 +139,7 @@ export class VersionListing {
     const { keyspace, keys, from } = this.#request;
     if (keys === undefined) return;
     const passed = { slots: slotAt(start) - slotAt(from.key), rows: this.#scannedRows };
-    const { scan } = new VersionReader(this.#engine, keyspace).probe;
+    const { scan } = new VersionReader(this.#source).probe(this.#sinceMicros);
     readSlotsAhead(scan, { keyspace, start, end: this.#end }, keys.start, passed);
   }
 
@@ -152,13 +153,14 @@ export class VersionListing {
         ? inSlot.end
         : this.#end;
     const span = { start: inSlot?.start ?? from, end };
-    const versions: SavedVersion[] = [];
-    const last = isBefore(span.start, span.end)
-      ? this.#reader.walkKeys(span, chunkBudget(), (saved) => versions.push(saved))
+    const chains: SavedVersion[][] = [];
+    const times = { oldestMicros: this.#sinceMicros, newestMicros: this.#untilMicros };
+    const rest = isBefore(span.start, span.end)
+      ? this.#reader.walkKeys(span, chunkBudget(), (_, versions) => chains.push(versions), times)
       : undefined;
-    this.#select(versions, "keys", last);
-    if (last !== undefined)
-      return { key: last.encodedKey(), micros: this.#isNewestFirst ? this.#untilMicros : this.#sinceMicros };
+    for (const versions of chains) this.#select(versions, "whole");
+    if (rest !== undefined)
+      return { key: rest, micros: this.#isNewestFirst ? this.#untilMicros : this.#sinceMicros };
     return keys === undefined ? undefined : this.#nextSlot(slotAt(from));
   }
 
@@ -166,7 +168,7 @@ export class VersionListing {
   #nextSlot(slot: number): SliceStart | undefined {
     const start = nextSlotStart(slot);
     if (start === undefined || !isBefore(start, this.#end)) return undefined;
-    const { scan, keyOf } = this.#reader.probe;
+    const { scan, keyOf } = this.#reader.probe(this.#sinceMicros);
     const [row] = scan({ start, end: this.#end }, { limit: 1 }).rows;
     return row && { key: slotBoundary(slotAt(keyOf(row))) };
   }
@@ -176,13 +178,11 @@ export class VersionListing {
     const reverse = this.#isNewestFirst;
     const oldest = Math.max(this.#sinceMicros, reverse ? 0 : fromMicros);
     const newest = Math.min(this.#untilMicros, reverse ? fromMicros : Number.POSITIVE_INFINITY);
-    const isWanted = oldest <= newest && this.#isInBounds(key);
+    if (oldest > newest || !this.#isInBounds(key)) return { key: keyAfter(key) };
     const chain = { key, oldestMicros: oldest, newestMicros: newest, isNewestFirst: reverse };
-    const versions: SavedVersion[] = [];
-    const last = isWanted
-      ? this.#reader.walkChain(chain, chunkBudget(), (saved) => versions.push(saved))
-      : undefined;
-    this.#select(versions, reverse ? "newest first" : "oldest first", undefined);
+    const { versions, isCut } = this.#reader.ofChain(chain, chunkBudget());
+    this.#select(versions, reverse ? "newest first" : "oldest first");
+    const last = isCut ? versions.at(-1) : undefined;
     return last === undefined ? { key: keyAfter(key) } : { key, micros: last.micros + (reverse ? -1 : 1) };
   }
 
@@ -193,18 +193,17 @@ export class VersionListing {
     return keys === undefined || (compareBytes(key, keys.start) >= 0 && isBefore(key, keys.end));
   }
 
-  /** @param open - a version of the key whose versions are left out */
-  #select(versions: readonly SavedVersion[], shape: ChunkShape, open: SavedVersion | undefined): void {
+  /** @param versions - of one key */
+  #select(versions: readonly SavedVersion[], shape: ChunkShape): void {
     const { by, action, kinds, keys, afterKey } = this.#request;
     for (let i = 0; i < versions.length; i++) {
       const saved = versions[i] as SavedVersion;
       const { micros } = saved;
       if (micros < this.#sinceMicros || micros > this.#untilMicros) continue;
-      if (open?.hasKeyOf(saved) === true) return;
       const version = saved.decode();
       if (version.by !== (by ?? version.by) || version.action !== (action ?? version.action)) continue;
       if (kinds?.includes(version.kind) === false) continue;
-      const encoded = saved.encodedKey();
+      const encoded = saved.key;
       const key = keys === undefined ? encoded : encoded.subarray(slotBytes);
       if (micros === this.#untilMicros && afterKey !== undefined && compareBytes(key, afterKey) <= 0)
         continue;
@@ -233,13 +232,19 @@ export class VersionListing {
 
   /** The row after a change is the one that the key's next change replaced, or else its live row. */
   #rowAfter({ encoded: key, micros, next: known }: Selected): Uint8Array | undefined {
-    const next = known === "unknown" ? this.#reader.first({ key, oldestMicros: micros + 1 }) : known;
+    const next = known === "unknown" ? this.#reader.next(key, micros) : known;
     if (next !== undefined) return this.#replaced.of(key, micros, next.decode());
-    return readKey(this.#engine, this.#request.keyspace, key, 0).row;
+    return readKey(this.#source.rows, this.#request.keyspace, key, 0).row;
+  }
+
+  #get(family: Family, row: Uint8Array): Uint8Array | undefined {
+    const value = this.#source.rows.get(family, row);
+    this.work += cost.row + (value?.length ?? 0);
+    return value;
   }
 
   #scan(range: Range, options: ScanOptions): Rows {
-    const found = this.#engine.scan(range, options);
+    const found = this.#source.rows.scan(range, options);
     this.#scannedRows += found.rows.length / 2;
     this.work += cost.seek + (cost.row * found.rows.length) / 2;
     for (const { length } of found.rows) this.work += length;
@@ -251,11 +256,9 @@ function chunkBudget(): Budget {
   return new Budget(chunk.rows, chunk.bytes, { endsWithPage: true });
 }
 
-/** `keys`: all versions of each key, oldest first. The others are a part of one key's versions. */
-type ChunkShape = "keys" | "oldest first" | "newest first";
+/** `whole`: a key's versions up to its last, oldest first. The others are a part of them. */
+type ChunkShape = "whole" | "oldest first" | "newest first";
 
 function nextIn(versions: readonly SavedVersion[], at: number, shape: ChunkShape): Selected["next"] {
-  const next = versions[shape === "newest first" ? at - 1 : at + 1];
-  if (next?.hasKeyOf(versions[at] as SavedVersion) === true) return next;
-  return shape === "keys" ? undefined : "unknown";
+  return versions[shape === "newest first" ? at - 1 : at + 1] ?? (shape === "whole" ? undefined : "unknown");
 }

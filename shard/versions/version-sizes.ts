@@ -22,6 +22,13 @@ export function bytesUpTo(buckets: Buckets, micros: number): number {
   return bytesOf(last < 0 ? buckets : buckets.slice(0, last + 2));
 }
 
+/** Adds bytes to the bucket of a commit time, unless that follows the last one. */
+export function addToBucket(buckets: number[], micros: number, bytes: number): void {
+  let at = 0;
+  while (at < buckets.length && (buckets[at] as number) < micros) at += 2;
+  if (at < buckets.length) buckets[at + 1] = (buckets[at + 1] as number) + bytes;
+}
+
 /**
  * Combines the buckets after a commit time into a few of similar size.
  * @param buckets - in any order

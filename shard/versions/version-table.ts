@@ -14,8 +14,10 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
+import type { Budget } from "../store/budget.ts";
 import type { NeededRows } from "../store/needed-rows.ts";
-import type { KeyRange } from "../store/owned-rows.ts";
+import { blocksRange, type KeyRange } from "../store/owned-rows.ts";
+import type { RowSource } from "../store/ranges.ts";
 import {
   loadPart,
   type RowsCopy,
@@ -24,14 +26,29 @@ import {
   stateParts,
   stateRow,
 } from "../store/state-rows.ts";
-import { prefetchSweep, sweepVersions } from "../store/version-sweep.ts";
-import { saveVersion, type Version } from "../store/versions.ts";
-import { type Buckets, bytesUpTo, readBuckets, summaryOf, VersionSizes } from "./version-sizes.ts";
+import type { StoredRow } from "../store/user-rows.ts";
+import { VersionLog } from "../store/version-log.ts";
+import { unlogLatest } from "../store/version-purge.ts";
+import type { VersionSource } from "../store/version-reader.ts";
+import { budgetOf, countLogged, isInLog, prefetchSweep, sweepKeyed } from "../store/version-sweep.ts";
+import { saveVersion } from "../store/versions.ts";
+import type { SavedChange } from "../store/write-set.ts";
+import {
+  addToBucket,
+  type Buckets,
+  bytesUpTo,
+  readBuckets,
+  summaryOf,
+  VersionSizes,
+} from "./version-sizes.ts";
 
 const never = Number.POSITIVE_INFINITY;
 const noneMerged = { untilMicros: 0, bytes: 0 };
 
-/** One pass over the shard's versions, which deletes the old ones and counts the others. */
+/**
+ * One pass over the shard's keyed versions, which deletes the old ones and counts the others. It prunes the
+ * log too, but reads the rest of that only to correct an overestimate.
+ */
 interface Sweep {
   /** The version row at which it continues; empty at first. */
   readonly from: Uint8Array;
@@ -50,7 +67,11 @@ export class VersionTable {
   isActive = false;
   /** Called after a batch or a load that may have changed `limits` or `trimDueMicros`. */
   onChange: () => void = () => {};
-  /** What this replica has saved since it was opened. It paces the sweep, and is not replicated. */
+  readonly log: VersionLog = new VersionLog();
+  /**
+   * The keyed versions and all bytes that this replica has saved since it was opened. They pace the sweep,
+   * and are not replicated.
+   */
   readonly saved = { rows: 0, bytes: 0 };
   /** The same bytes with exponential decay, for placement's forecast. */
   readonly #recent = { untilMicros: 0, bytes: 0 };
@@ -190,9 +211,24 @@ export class VersionTable {
   }
 
   /** Saves the row that a change is about to replace. */
-  save(batch: OverlayBatch, keyspace: number, key: Uint8Array, micros: number, version: Version): void {
+  save(batch: OverlayBatch, { shard, key, micros, version, mustBeKeyed }: SavedChange): void {
+    const loggedBytes = mustBeKeyed ? 0 : this.log.append(batch, shard, key, micros, version);
+    if (loggedBytes > 0) return this.count(micros, loggedBytes);
     this.saved.rows += 1;
-    this.count(micros, saveVersion(batch, keyspace, key, micros, version));
+    this.count(micros, saveVersion(batch, shard.keyspace, key, micros, version));
+  }
+
+  /** Precedes the deletion of rows without a version, which leaves nothing to name their versions (R142). */
+  beforePurgeDelete(batch: OverlayBatch, keyspace: number, stored: readonly StoredRow[]): void {
+    const oldestMicros = unlogLatest(batch, this.sourceOf(batch, keyspace), stored);
+    if (oldestMicros === never) return;
+    this.#oldestMicros = Math.min(this.#oldestMicros, oldestMicros);
+    this.noteRemoval();
+    this.#changed();
+  }
+
+  sourceOf(rows: RowSource, keyspace: number): VersionSource {
+    return { rows, keyspace, log: this.log };
   }
 
   /** Counts bytes that were stored under a commit time. */
@@ -220,29 +256,59 @@ export class VersionTable {
    */
   trim(batch: OverlayBatch, shard: KeyRange, slices: number, wallMicros: number): void {
     if (wallMicros < this.trimDueMicros) return;
+    const isBeginning = this.#sweep === undefined;
     const sweep = this.#sweep ?? this.#beginSweep(wallMicros);
     invariant(this.#shortenedMicros <= this.#sinceMicros, "a sweep deletes all that the budget has given up");
-    const { counted } = sweep;
-    const next = sweepVersions(batch, shard, { from: sweep.from, slices }, (micros, bytes) => {
-      if (micros <= this.#sinceMicros) return false;
-      this.#oldestMicros = Math.min(this.#oldestMicros, micros);
-      let at = 0;
-      while (at < counted.length && (counted[at] as number) < micros) at += 2;
-      if (at < counted.length) counted[at + 1] = (counted[at + 1] as number) + bytes;
-      return true;
-    });
+    this.#sweep = sweep;
     this.#changed();
-    this.#sweep = next && { ...sweep, from: next };
-    if (next !== undefined) return;
-    this.#sizes.include(counted);
-    this.#isOverestimated = false;
-    const { untilMicros, bytes } = this.#merged;
-    const left = { untilMicros, bytes: Math.min(bytes, bytesUpTo(counted, untilMicros)) };
-    this.#merged = untilMicros > this.#sinceMicros ? left : noneMerged;
+    // A dry run cannot know the new start, and so which blocks the first command would read (R101).
+    if (isBeginning && !this.log.isEmpty) return;
+    const budget = budgetOf(slices);
+    // The log comes first, so that no keyed version is deleted before the run that it names (R142).
+    if (!this.log.prune(batch, this.#sinceMicros, budget) || budget.isSpent) return;
+    if (isInLog(sweep.from)) this.#countLog(batch, shard, sweep, budget);
+    else this.#sweepKeyed(batch, shard, sweep, budget);
   }
 
   prefetchTrim(rows: NeededRows, shard: KeyRange, slices: number): void {
-    prefetchSweep(rows, shard, { from: this.#sweep?.from ?? noBytes, slices });
+    if (this.#sweep === undefined && !this.log.isEmpty) return;
+    const budget = budgetOf(slices);
+    if (this.log.copy().prune(rows, this.#sinceMicros, budget) && !budget.isSpent)
+      prefetchSweep(rows, shard, { from: this.#sweep?.from ?? noBytes, budget });
+  }
+
+  #sweepKeyed(batch: OverlayBatch, shard: KeyRange, sweep: Sweep, budget: Budget): void {
+    const next = sweepKeyed(batch, shard, { from: sweep.from, budget }, (micros, bytes) => {
+      if (micros <= this.#sinceMicros) return false;
+      this.#oldestMicros = Math.min(this.#oldestMicros, micros);
+      addToBucket(sweep.counted, micros, bytes);
+      return true;
+    });
+    if (next !== undefined) this.#sweep = { ...sweep, from: next };
+    else if (this.log.isEmpty) this.#endSweep(sweep.counted);
+    else if (this.#isOverestimated) this.#sweep = { ...sweep, from: blocksRange(shard).start };
+    else this.#endSweep(sweep.estimated);
+  }
+
+  #countLog(batch: OverlayBatch, shard: KeyRange, sweep: Sweep, budget: Budget): void {
+    const count = (micros: number, bytes: number): void => addToBucket(sweep.counted, micros, bytes);
+    const next = countLogged(batch, shard, { from: sweep.from, budget }, count);
+    this.#sweep = next && { ...sweep, from: next };
+    if (next !== undefined) return;
+    for (const lane of this.log.lanes)
+      for (const { micros, bytes } of lane.openRecords()) count(micros, bytes.length);
+    this.#endSweep(sweep.counted);
+  }
+
+  /** @param kept - the sizes of the versions that preceded the sweep, and remain */
+  #endSweep(kept: Buckets): void {
+    this.#sweep = undefined;
+    this.#oldestMicros = Math.min(this.#oldestMicros, this.log.oldestRevision);
+    this.#sizes.include(kept);
+    this.#isOverestimated = false;
+    const { untilMicros, bytes } = this.#merged;
+    const left = { untilMicros, bytes: Math.min(bytes, bytesUpTo(kept, untilMicros)) };
+    this.#merged = untilMicros > this.#sinceMicros ? left : noneMerged;
   }
 
   /** The start rises in the entry that begins the sweep, and so before any version is deleted (R77). */
@@ -275,8 +341,16 @@ export class VersionTable {
     this.#changed();
   }
 
+  /** Divides the log at some boundaries, by one slice. The leader continues while `log.isDividing`. */
+  divideLog(batch: OverlayBatch, shard: KeyRange, boundaries: readonly Uint8Array[]): void {
+    if (this.log.isEmpty) return;
+    this.log.divide(batch, shard, boundaries);
+    this.#changed();
+  }
+
   /** The children of a split take over version rows, and so the window. Each starts with all the sizes. */
-  split(): RowsCopy {
+  split(tx: RowWriter, parent: KeyRange): RowsCopy {
+    this.log.split(tx, parent.end);
     if (this.#sweep !== undefined) this.#requestSweep();
     this.noteRemoval();
     if (this.#limits !== undefined) this.#changed();
@@ -294,6 +368,7 @@ export class VersionTable {
     const own = this.#limits;
     const other = source.#limits;
     if (own === undefined && other === undefined) return;
+    this.log.absorb(source.log);
     const areBothActive = this.isActive && source.isActive;
     this.#sinceMicros = areBothActive ? Math.max(this.#sinceMicros, source.#sinceMicros) : clockMicros;
     if ((other?.serial ?? -1) > (own?.serial ?? -1)) this.#limits = other;
@@ -309,6 +384,7 @@ export class VersionTable {
   }
 
   checkpoint(tx: RowWriter): void {
+    this.log.checkpoint(tx);
     if (this.#dirty === "none") return;
     const state = this.#dirty === "all" ? this.#encodeState() : undefined;
     this.#dirty = "none";
@@ -319,7 +395,7 @@ export class VersionTable {
   }
 
   /** @throws ProtocolError */
-  load(engine: Engine): void {
+  load(engine: Engine, shard: KeyRange | undefined): void {
     const f = loadPart(engine, this.#group, stateParts.versions);
     this.#limits = f && readHistoryLimits(f);
     this.#sinceMicros = f?.integer() ?? 0;
@@ -336,6 +412,7 @@ export class VersionTable {
     if (f?.optional((r) => r.boolean()) && this.#limits) this.#limits = { ...this.#limits, isCompact: true };
     this.#shortenedMicros = f?.optional((r) => r.integer()) ?? 0;
     this.#merged = f?.optional((r) => ({ untilMicros: r.integer(), bytes: r.integer() })) ?? noneMerged;
+    this.log.load(engine, this.hasVersions ? shard : undefined);
     this.#changed();
     this.#dirty = "none";
     this.onChange();

@@ -225,7 +225,7 @@ export class SimCluster {
 
   // ---- expensive checks, run periodically
 
-  /** Checks that replicas of a group at the same applied index have the same state (R38). */
+  /** Checks that replicas of a group at the same applied index have the same, valid state (R38, R142). */
   compareStates(): void {
     const { monitor } = this.world;
     for (const node of this.nodes) {
@@ -234,6 +234,9 @@ export class SimCluster {
         const state = node.stateOf(group);
         if (state === undefined) continue;
         monitor.check(() => monitor.agreement.state(group, state.applied, state.hash, node.name));
+        const broken = node.versionLogViolationOf(group);
+        if (broken !== undefined)
+          throw new Violation("version logs are whole", `shard ${group} on ${node.name}: ${broken} (R142)`);
       }
     }
   }

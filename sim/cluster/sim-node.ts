@@ -4,7 +4,7 @@ import { type GroupId, groupRow, metaTags, type NodeId, type ShardDescriptor } f
 import { Core } from "#raft/core";
 import type { StateMachine } from "#raft/host";
 import { type Clock, invariant, type Random, seededRandom, VirtualClock } from "#runtime";
-import { readExpiryRow, ShardStateMachine } from "#shard";
+import { readExpiryRow, ShardStateMachine, versionLogViolation } from "#shard";
 import { type Batch, type Engine, families, type Range, StorageError } from "#storage";
 import { type CrashOptions, MemoryDisk } from "#storage/testing";
 import type { Wire } from "#transport";
@@ -508,6 +508,14 @@ export class SimNode implements Endpoint {
   get shards(): readonly ShardStateMachine[] {
     const machines = [...(this.process?.host.groups() ?? [])].map((group) => this.#boot?.machines.get(group));
     return machines.filter((machine) => machine instanceof ShardStateMachine);
+  }
+
+  /** Describes a broken invariant of a shard's version log (R142). Call it only if `stateOf` has a state. */
+  versionLogViolationOf(group: GroupId): string | undefined {
+    const boot = this.#boot;
+    const machine = boot?.machines.get(group);
+    if (boot === undefined || !(machine instanceof ShardStateMachine)) return undefined;
+    return machine.descriptor && versionLogViolation(boot.engine, machine.descriptor, machine.versions);
   }
 
   /** Hashes the group's state on this disk. Returns undefined while a snapshot is being installed (R4). */

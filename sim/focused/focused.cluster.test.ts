@@ -18,6 +18,7 @@ import { slices } from "./slices.ts";
 import { splitQuorum } from "./split-quorum.ts";
 import { tenants } from "./tenants.ts";
 import { storedTokens } from "./tokens.ts";
+import { versionLog } from "./version-log.ts";
 
 /** A change of the product changes every schedule, so a seed that misses a case is followed by the next. */
 async function expectExercised(focus: Focus, cases: readonly string[]): Promise<void> {
@@ -56,6 +57,15 @@ it("R62: a Consul lock can be acquired after its lock delay, and not before", ()
 
 it("R115: writes that are applied in slices, or by a later entry, are applied once", () =>
   expectExercised(slices, ["batches applied in slices", "writes left to a later entry"]));
+
+it("R142: reads of the past are exact while version logs are pruned, divided, merged and purged", () =>
+  expectExercised(versionLog, [
+    "reads of the past",
+    "reads before the window",
+    "keys purged",
+    "divisions in progress",
+    "logs with several lanes",
+  ]));
 
 it("R74: EXEC never commits after a watched key was modified", () =>
   expectExercised(redisWatch, [

@@ -23,6 +23,7 @@ import { slices } from "./slices.ts";
 import { splitQuorum } from "./split-quorum.ts";
 import { tenants } from "./tenants.ts";
 import { storedTokens } from "./tokens.ts";
+import { versionLog } from "./version-log.ts";
 
 export const focuses: readonly Focus[] = [
   recovery,
@@ -44,6 +45,7 @@ export const focuses: readonly Focus[] = [
   emptyShards,
   clocks,
   barrier,
+  versionLog,
 ];
 
 export const focusedExperiments: readonly Experiment[] = focuses.flatMap((focus) =>

@@ -47,8 +47,8 @@ function readerKeepsClock(shard: ShardStateMachine): void {
 function savingNo(lost: VersionKind): NonNullable<Mutant["machine"]> {
   return patching(({ versions }) => {
     const save = versions.save.bind(versions);
-    versions.save = (batch, keyspace, key, micros, version) => {
-      if (version.kind !== lost) save(batch, keyspace, key, micros, version);
+    versions.save = (batch, change) => {
+      if (change.version.kind !== lost) save(batch, change);
     };
   });
 }
@@ -167,8 +167,10 @@ export const pastMutants: readonly Mutant[] = [
     plan: withListedEdits,
     machine: patching(({ versions }) => {
       const save = versions.save.bind(versions);
-      versions.save = (batch, keyspace, key, micros, version) =>
-        save(batch, keyspace, key, micros, { ...version, bodyDigest: version.bodyDigest?.map(() => 0) });
+      versions.save = (batch, { version, ...change }) => {
+        const bodyDigest = version.bodyDigest?.map(() => 0);
+        save(batch, { ...change, version: { ...version, bodyDigest } });
+      };
     }),
   },
   {
@@ -189,7 +191,10 @@ export const pastMutants: readonly Mutant[] = [
     about: "R77: a split's child starts its history again",
     plan: withSplitsUnderPastReads,
     machine: patching(({ versions }) => {
-      versions.split = () => () => {};
+      versions.split = (tx, { end }) => {
+        versions.log.split(tx, end);
+        return () => {};
+      };
     }),
   },
   {

@@ -255,7 +255,8 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
 
   /** The state that a request reads: that of its cut or time, if it names one, and otherwise the present. */
   protected stateOf({ request, shard: { machine } }: PendingRead<Request>): ReadState {
-    if (request.past !== undefined) return stateAtTime(this.engine, request.keyspace, request.past.micros);
+    if (request.past !== undefined)
+      return stateAtTime(machine.versions.sourceOf(this.engine, request.keyspace), request.past.micros);
     const cut = request.cut === undefined ? undefined : machine.cuts.find(request.cut);
     if (cut === undefined)
       return { rows: this.engine, watermarkMs: machine.watermarkMs, clockMicros: machine.clockMicros };

@@ -31,7 +31,8 @@ export class VersionsHandler extends ReadHandler<VersionsRequest> {
     const { from, end, keys } = request;
     const unread = rangeFootprint({ start: from.key, end, ...(keys && { keys }) });
     if (this.waitsForLocks(read, unread, undefined)) return;
-    const listing = new VersionListing(this.engine, request, descriptor, this.past.windowOf(machine));
+    const source = machine.versions.sourceOf(this.engine, request.keyspace);
+    const listing = new VersionListing(source, request, descriptor, this.past.windowOf(machine));
     const missesBefore = this.engine.caches.readMisses;
     const result = this.readOrFetch(read, undefined, () => listing.read());
     this.throttle.spend(listing.work);

@@ -1,0 +1,144 @@
+/**
+ * The blocks of a version log (ADR 129): `tag | keyspace | escaped start of the lane | f64 revision` → the
+ * records of consecutive puts, in the order of their revisions. No record's revision exceeds that in the key,
+ * and all exceed that in the key of the previous block.
+ *
+ * ```
+ * u16 length of the record | u16 length of the key | u32 revision minus commit time | key | version
+ * ```
+ * The version has the layout of a keyed one (`versions.ts`).
+ * @module
+ */
+import { metaTags, ProtocolError, uintAt } from "#proto";
+import type { Range } from "#storage";
+import { savedRow } from "./past-rows.ts";
+import { encodedVersionBytes, revisionOfVersion, type Version, writeVersion } from "./versions.ts";
+
+/**
+ * Only a block of one record is larger. Each turn rewrites the open block, so it is small, and it stays out
+ * of RocksDB's blob files. Part of the log's meaning (R11), like the other limits of this file.
+ */
+export const blockBytesMax = 2_000;
+/** A read follows several records of a key, so a larger version is keyed (R13). */
+const recordBytesMax = 8 * 1024;
+const lagMicrosMax = 2 ** 32 - 1;
+/** One overwrite in 2 to this power is an anchor. */
+const anchorBits = 4;
+const keyAt = 8;
+
+/** One put in a block. */
+export class LogRecord {
+  readonly revision: number;
+  readonly bytes: Uint8Array;
+
+  constructor(bytes: Uint8Array, revision: number) {
+    this.bytes = bytes;
+    this.revision = revision;
+  }
+
+  /** The commit time. */
+  get micros(): number {
+    return this.revision - uintAt(this.bytes, 4, 4);
+  }
+
+  /** Encoded; a view. */
+  get key(): Uint8Array {
+    return this.bytes.subarray(keyAt, versionAt(this.bytes, 0));
+  }
+
+  /** The encoded version; a view. */
+  get value(): Uint8Array {
+    return this.bytes.subarray(versionAt(this.bytes, 0));
+  }
+}
+
+function versionAt(block: Uint8Array, recordAt: number): number {
+  return recordAt + keyAt + uintAt(block, recordAt + 2, 2);
+}
+
+export function recordBytesOf(key: Uint8Array, version: Version): number {
+  return keyAt + key.length + encodedVersionBytes(version);
+}
+
+/**
+ * Whether a version belongs in the log. Only a put qualifies, because only its row names it, by the revision.
+ * The anchors stay keyed, so that a read follows 16 records on average, however many versions a key has.
+ */
+export function isLoggable(key: Uint8Array, commitMicros: number, version: Version): boolean {
+  const { kind, revision, previous } = version;
+  if (kind !== "put" || (previous !== undefined && isAnchor(revision))) return false;
+  const lagMicros = revision - commitMicros;
+  return lagMicros >= 0 && lagMicros <= lagMicrosMax && recordBytesOf(key, version) <= recordBytesMax;
+}
+
+/** Mixes the revision's low 32 bits, so that writes at regular intervals meet anchors at the usual rate. */
+function isAnchor(revision: number): boolean {
+  const once = Math.imul(revision ^ (revision >>> 16), 0x85ebca6b);
+  return Math.imul(once ^ (once >>> 13), 0xc2b2ae35) >>> (32 - anchorBits) === 0;
+}
+
+/** Writes a record of `recordBytesOf` bytes. */
+export function writeRecord(
+  block: Buffer,
+  at: number,
+  key: Uint8Array,
+  commitMicros: number,
+  version: Version,
+): void {
+  block.writeUInt16BE(recordBytesOf(key, version), at);
+  block.writeUInt16BE(key.length, at + 2);
+  block.writeUInt32BE(version.revision - commitMicros, at + 4);
+  block.set(key, at + keyAt);
+  writeVersion(block, at + keyAt + key.length, version);
+}
+
+/** The same put with another version. */
+export function withVersion(record: LogRecord, version: Version): LogRecord {
+  const bytes = Buffer.allocUnsafe(recordBytesOf(record.key, version));
+  writeRecord(bytes, 0, record.key, record.micros, version);
+  return new LogRecord(bytes, record.revision);
+}
+
+/** @throws ProtocolError; the records are views */
+export function recordsOf(block: Uint8Array): LogRecord[] {
+  const bytes = Buffer.from(block.buffer, block.byteOffset, block.length);
+  const records: LogRecord[] = [];
+  for (let at = 0; at < bytes.length;) {
+    const end = at + uintAt(bytes, at, 2);
+    if (end > bytes.length) throw new ProtocolError("block of a version log: truncated");
+    const revision = revisionOfVersion(bytes, versionAt(bytes, at), end);
+    records.push(new LogRecord(bytes.subarray(at, end), revision));
+    at = end;
+  }
+  return records;
+}
+
+export function blockOf(records: readonly LogRecord[]): Buffer {
+  return Buffer.concat(records.map(({ bytes }) => bytes));
+}
+
+/** Groups consecutive records into full blocks. */
+export function packed(records: readonly LogRecord[]): LogRecord[][] {
+  const blocks: LogRecord[][] = [];
+  let freeBytes = 0;
+  for (const record of records) {
+    if (record.bytes.length > freeBytes) {
+      blocks.push([]);
+      freeBytes = blockBytesMax;
+    }
+    blocks.at(-1)?.push(record);
+    freeBytes -= record.bytes.length;
+  }
+  return blocks;
+}
+
+/** @param laneStart - an encoded key */
+export function blockRow(keyspace: number, laneStart: Uint8Array, revision: number): Uint8Array {
+  return savedRow(metaTags.shardVersionBlocks, keyspace, laneStart, revision);
+}
+
+/** The blocks of a lane whose keys have revisions from `first` to `last`. */
+export function blocksBetween(keyspace: number, laneStart: Uint8Array, first: number, last: number): Range {
+  const start = blockRow(keyspace, laneStart, first);
+  return { family: "meta", start, end: blockRow(keyspace, laneStart, last + 1) };
+}

@@ -1,0 +1,120 @@
+import { equalBytes } from "#proto";
+import { invariant, partitionPoint } from "#runtime";
+import { Budget } from "./budget.ts";
+import { type LogRecord, recordsOf } from "./log-blocks.ts";
+import type { Lane } from "./log-lane.ts";
+import { timeOfSaved } from "./past-rows.ts";
+import type { RowSource } from "./ranges.ts";
+import type { RowWriter } from "./state-rows.ts";
+import type { VersionLog } from "./version-log.ts";
+
+/** The longest end of a log that is read whole, in blocks and bytes. */
+const recentMax = { rows: 128, bytes: 256 * 1024 };
+
+/** A block that a reader has loaded. It has every record of its lane between its two revisions. */
+interface LoadedBlock {
+  /** Undefined for the open block. */
+  readonly row: Uint8Array | undefined;
+  firstRevision: number;
+  readonly lastRevision: number;
+  readonly records: LogRecord[];
+  isEdited: boolean;
+}
+
+/**
+ * Finds and edits the records of a version log, for one request or command. It loads each block once, because
+ * keys that are written together are usually read together. Nothing else may change the log meanwhile.
+ */
+export class LogReader {
+  /** The blocks that were read from the source. A caller charges each as a seek. */
+  seeks = 0;
+  readonly #source: RowSource;
+  readonly #log: VersionLog;
+  /** Ascending in each lane. */
+  readonly #loaded = new Map<Lane, LoadedBlock[]>();
+
+  constructor(source: RowSource, log: VersionLog) {
+    this.#source = source;
+    this.#log = log;
+  }
+
+  /**
+   * The record of the put that gave a key a revision; undefined if its version is keyed or deleted.
+   * @throws ProtocolError
+   */
+  find(key: Uint8Array, revision: number): LogRecord | undefined {
+    const record = this.#blockOf(key, revision)?.records.find((each) => each.revision === revision);
+    // A row that precedes the window may share its revision with a put in another shard, merged since.
+    return record !== undefined && equalBytes(record.key, key) ? record : undefined;
+  }
+
+  mayHaveRecordsFrom(revision: number): boolean {
+    return this.#log.lanes.some(({ lastRevision }) => lastRevision >= revision);
+  }
+
+  /**
+   * All records from a revision on; undefined if they are too many.
+   * @throws ProtocolError
+   */
+  recordsFrom(revision: number): LogRecord[] | undefined {
+    const budget = new Budget(recentMax.rows, recentMax.bytes);
+    const blocks: [lane: Lane, row?: Uint8Array, value?: Uint8Array][] = [];
+    for (const lane of this.#log.lanes) {
+      if (lane.lastRevision < revision) continue;
+      const recent = lane.blocks(Math.max(revision, lane.oldestRevision));
+      budget.walk(this.#source, recent, (row, value) => blocks.push([lane, row, value]));
+      budget.spendRow(lane.openBytes);
+      if (budget.isSpent) return undefined;
+      blocks.push([lane]);
+    }
+    const records = blocks.flatMap(([lane, row, value]) => this.#add(lane, row, value).records);
+    return records.filter((record) => record.revision >= revision);
+  }
+
+  /** Removes a record that `find` has returned, or puts another in its place. `write` stores the change. */
+  replace(record: LogRecord, replacement?: LogRecord): void {
+    const block = this.#blockOf(record.key, record.revision);
+    const at = block?.records.indexOf(record) ?? -1;
+    invariant(block !== undefined && at >= 0, "a record is edited once, by the reader that found it");
+    block.records.splice(at, 1, ...(replacement === undefined ? [] : [replacement]));
+    block.isEdited = true;
+  }
+
+  /** Writes each edited block once. */
+  write(tx: RowWriter): void {
+    for (const [lane, blocks] of this.#loaded)
+      for (const { row, records, isEdited } of blocks) if (isEdited) lane.rewrite(tx, row, records);
+    this.#loaded.clear();
+  }
+
+  #blockOf(key: Uint8Array, revision: number): LoadedBlock | undefined {
+    const lane = this.#log.laneOf(key, revision);
+    if (lane === undefined) return undefined;
+    const blocks = this.#blocksOf(lane);
+    const known = blocks[partitionPoint(blocks, ({ lastRevision }) => lastRevision < revision)];
+    if (known !== undefined && known.firstRevision <= revision) return known;
+    const [row, value] = this.#source.scan(lane.blocks(revision), { limit: 1 }).rows;
+    this.seeks += 1;
+    const block = this.#add(lane, row, value);
+    block.firstRevision = Math.min(block.firstRevision, revision);
+    return block;
+  }
+
+  /** Adds a closed block, or without a row the open one, unless it is loaded already. */
+  #add(lane: Lane, row: Uint8Array | undefined, value: Uint8Array | undefined): LoadedBlock {
+    const blocks = this.#blocksOf(lane);
+    const lastRevision = row === undefined ? Number.POSITIVE_INFINITY : timeOfSaved(row);
+    const at = partitionPoint(blocks, (block) => block.lastRevision < lastRevision);
+    const known = blocks[at];
+    if (known?.lastRevision === lastRevision) return known;
+    const records = value === undefined ? lane.openRecords() : recordsOf(value);
+    const firstRevision = records[0]?.revision ?? lastRevision;
+    const block = { row, firstRevision, lastRevision, records, isEdited: false };
+    blocks.splice(at, 0, block);
+    return block;
+  }
+
+  #blocksOf(lane: Lane): LoadedBlock[] {
+    return this.#loaded.getOrInsertComputed(lane, () => []);
+  }
+}
