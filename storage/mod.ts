@@ -78,6 +78,7 @@ export { compactAll } from "./reclaim/full-compaction.ts";
 export { liveBytes } from "./reclaim/plan.ts";
 export { openRocks } from "./rocks/rocks.ts";
 export { loadBinding } from "./rocks/rocks-binding.ts";
+export { KeyMap } from "./rows/key-map.ts";
 export { keyBytes, keyText } from "./rows/key-text.ts";
 export { scannedRows } from "./rows/merged-rows.ts";
 export { batchOfPage, changesOf, OpBatch } from "./rows/op-batch.ts";

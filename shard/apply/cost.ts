@@ -10,7 +10,6 @@ import {
   hasBasicEncoding,
   isPut,
   isUnlimitedTxn,
-  latin1Of,
   type Txn,
   type TxnCompare,
   type TxnOp,
@@ -19,7 +18,7 @@ import {
   txnReadBytesMax,
   txnRewrittenBytesMax,
 } from "#proto";
-import type { OverlayBatch } from "#storage";
+import { KeyMap, type OverlayBatch } from "#storage";
 import { storedValueSize } from "../store/user-rows.ts";
 import type { ShardState } from "./shard-state.ts";
 
@@ -30,6 +29,7 @@ import type { ShardState } from "./shard-state.ts";
 export type Allowance = ApplyLimit | number | undefined;
 
 interface KeyCost {
+  readonly key: Uint8Array;
   /** An upper bound of the value's length at this point of the command. */
   bytes: number;
   isWritten: boolean;
@@ -120,7 +120,7 @@ class Cost {
   /** Every key is loaded before the first operation runs. */
   readonly #loadsFirst: boolean;
   readonly #savedCopies: number;
-  readonly #keys = new Map<string, KeyCost>();
+  #keys = new KeyMap<KeyCost>();
   #loadedBytes = 0;
   #rewrittenBytes = 0;
 
@@ -156,7 +156,7 @@ class Cost {
     // Only one branch takes effect, so the second starts from the stored values.
     const rewrittenByThen = this.#rewrittenBytes;
     this.#rewrittenBytes = rewrittenBefore;
-    this.#keys.clear();
+    this.#keys = new KeyMap();
     this.#addBranch(txn.else);
     this.#rewrittenBytes = Math.max(this.#rewrittenBytes, rewrittenByThen);
     return this.#exceeded;
@@ -183,9 +183,8 @@ class Cost {
     const isBlind = op.kind === "put" && op.condition === undefined && hasBasicEncoding(op);
     if (isBlind && !this.#loadsFirst && this.#savedCopies === 0) {
       // A later operation on the key finds this value, and never the stored one.
-      const name = latin1Of(op.key);
-      const bytes = Math.max(op.value.length, this.#keys.get(name)?.bytes ?? 0);
-      this.#keys.set(name, { bytes, isWritten: true, isRewritten: false });
+      const bytes = Math.max(op.value.length, this.#keys.get(op.key)?.bytes ?? 0);
+      this.#keys.set({ key: op.key, bytes, isWritten: true, isRewritten: false });
       return undefined;
     }
     const key = this.#load(op);
@@ -203,9 +202,11 @@ class Cost {
   }
 
   #load({ key }: TxnOp | TxnCompare): KeyCost {
-    const name = latin1Of(key);
-    const known = this.#keys.get(name) ?? this.#read(key);
-    this.#keys.set(name, known);
+    let known = this.#keys.get(key);
+    if (known === undefined) {
+      known = this.#read(key);
+      this.#keys.set(known);
+    }
     this.#loadedBytes += known.bytes;
     return known;
   }
@@ -213,11 +214,11 @@ class Cost {
   #read(key: Uint8Array): KeyCost {
     const { keyspace } = this.#shard.currentDescriptor;
     // The engine is shared, so the row of another shard's key differs between replicas (R38).
-    if (!this.#shard.holds(keyspace, key)) return { bytes: 0, isWritten: false, isRewritten: false };
+    if (!this.#shard.holds(keyspace, key)) return { key, bytes: 0, isWritten: false, isRewritten: false };
     const { bytes, expiresMs } = storedValueSize(this.#tx, keyspace, key);
     // The command first deletes a key that the watermark hides.
     const isHidden = expiresMs <= this.#shard.watermarkMs;
     if (isHidden) this.#rewrittenBytes += this.#savedCopies * bytes;
-    return { bytes, isWritten: isHidden, isRewritten: isHidden };
+    return { key, bytes, isWritten: isHidden, isRewritten: isHidden };
   }
 }

@@ -1,5 +1,6 @@
 import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "../contract/engine.ts";
 import { readEach } from "../contract/fetch.ts";
+import { KeyMap } from "./key-map.ts";
 import { keyText } from "./key-text.ts";
 import {
   type Change,
@@ -20,13 +21,28 @@ const unsortedScansMax = 16;
 /** For each family. */
 const preloadedBytesMax = 8 * 2 ** 20;
 
-type Changes = Map<string, Change>;
+/** A key and its value, or its deletion. Only a scan needs its text. */
+class KeyValue implements Change {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array | undefined;
+  #text: string | undefined;
+
+  constructor(key: Uint8Array, value: Uint8Array | undefined) {
+    this.key = key;
+    this.value = value;
+  }
+
+  get text(): string {
+    this.#text ??= keyText(this.key);
+    return this.#text;
+  }
+}
 
 /** The last change of each key of a family, among the first `count` changes of the batch. */
 interface Index {
-  readonly changes: Changes;
+  readonly changes: KeyMap<Change>;
   /** Rows of the engine that `preload` has read. */
-  readonly preloaded: Changes;
+  preloaded: KeyMap<Change>;
   preloadedBytes: number;
   count: number;
   scans: number;
@@ -81,8 +97,8 @@ export class OverlayBatch implements Batch {
 
   #indexOf(family: Family): Index {
     this.#indexes[family] ??= {
-      changes: new Map(),
-      preloaded: new Map(),
+      changes: new KeyMap(),
+      preloaded: new KeyMap(),
       preloadedBytes: 0,
       count: 0,
       scans: 0,
@@ -92,11 +108,9 @@ export class OverlayBatch implements Batch {
     const { families, keys, values } = this.#changes;
     for (; index.count < keys.length; index.count++) {
       if (families[index.count] !== family) continue;
-      const key = keys[index.count] as Uint8Array;
-      const text = keyText(key);
-      const change = { text, key, value: values[index.count] };
-      index.changes.set(text, change);
-      index.sorted?.set(text, change);
+      const change = new KeyValue(keys[index.count] as Uint8Array, values[index.count]);
+      index.changes.set(change);
+      index.sorted?.set(change.text, change);
     }
     return index;
   }
@@ -109,9 +123,7 @@ export class OverlayBatch implements Batch {
 
   #find(family: Family, key: Uint8Array): Uint8Array | undefined {
     const { changes, preloaded } = this.#indexOf(family);
-    if (changes.size === 0 && preloaded.size === 0) return this.#engine.get(family, key);
-    const text = keyText(key);
-    const change = changes.get(text) ?? preloaded.get(text);
+    const change = changes.get(key) ?? preloaded.get(key);
     return change === undefined ? this.#engine.get(family, key) : change.value;
   }
 
@@ -123,10 +135,9 @@ export class OverlayBatch implements Batch {
     const index = this.#indexOf(family);
     const { changes, preloaded } = index;
     readEach(keys, (key) => {
-      const text = keyText(key);
-      if (index.preloadedBytes > preloadedBytesMax || changes.has(text) || preloaded.has(text)) return;
+      if (index.preloadedBytes > preloadedBytesMax || (changes.get(key) ?? preloaded.get(key))) return;
       const value = this.#engine.get(family, key);
-      preloaded.set(text, { text, key, value });
+      preloaded.set(new KeyValue(key, value));
       index.preloadedBytes += value?.length ?? 0;
       this.readBytes += value?.length ?? 0;
     });
@@ -135,7 +146,7 @@ export class OverlayBatch implements Batch {
   /** Frees the preloaded rows. */
   dropPreloaded(): void {
     for (const index of Object.values(this.#indexes)) {
-      if (index.preloaded.size > 0) index.preloaded.clear();
+      if (!index.preloaded.isEmpty) index.preloaded = new KeyMap();
       index.preloadedBytes = 0;
     }
   }
@@ -197,7 +208,7 @@ export class OverlayBatch implements Batch {
     }
     if (index.sorted === undefined) {
       index.sorted = new SortedMap(() => 0);
-      for (const [text, change] of index.changes) index.sorted.set(text, change);
+      for (const change of index.changes.values()) index.sorted.set(change.text, change);
     }
     index.sorted.walk(start, end, false, (_, change) => inside.push(change) > 0);
     return inside;
