@@ -6,6 +6,7 @@ import { roomyBytes } from "./memory.ts";
 const mebibyte = 2 ** 20;
 /** The two semi-spaces of the young generation take at most a sixteenth of a node's budget (ADR 34). */
 const budgetPerSemiSpace = 32;
+const markingTriggerPercent = 80;
 const streamSemiSpaceBytes = 16 * mebibyte;
 /** On a small budget, the buffers may grow by this fraction of it between full collections (ADR 34). */
 const budgetPerBufferGrowth = 32;
@@ -17,10 +18,14 @@ const fullCollectionIntervalMsMin = 5_000;
  * twice that size on a small budget. By default V8 gives a slowly filling heap little headroom, so streaming
  * a snapshot causes several full collections per second. Each pauses the event loop for 5 to 25 ms, which
  * dominates request latency while a replica moves.
+ *
+ * Marking starts when most of that headroom is used. V8's own rule starts it as soon as the largest young
+ * generation would not fit, which on a small budget is after nearly every scavenge.
  */
 export function sizeHeapForServer(memoryBytes: number | undefined): void {
   const isRoomy = memoryBytes === undefined || memoryBytes >= roomyBytes;
   setFlagsFromString(`--heap-growing-percent=${isRoomy ? 300 : 100}`);
+  setFlagsFromString(`--incremental-marking-soft-trigger=${markingTriggerPercent}`);
   if (memoryBytes !== undefined) limitSemiSpace(memoryBytes / budgetPerSemiSpace);
   if (!isRoomy) limitBufferGrowth(memoryBytes / budgetPerBufferGrowth);
 }
@@ -77,7 +82,7 @@ function limitBufferGrowth(bytesMax: number): void {
     const wanted = isDue ? 1 : 0;
     if (wanted === triggerPercent) return;
     triggerPercent = wanted;
-    // The percentage of the old generation's headroom at which marking starts; 0 restores V8's own rule.
+    // The percentage of the old generation's headroom at which marking starts; 0 leaves the usual one.
     setFlagsFromString(`--incremental-marking-hard-trigger=${triggerPercent}`);
   }).observe({ type: "gc" });
 }

@@ -1,4 +1,5 @@
 const slabBytes = 64 * 1024;
+const spareBytesMin = 4 * 1024;
 
 /**
  * Writes consecutive message bodies into shared slabs, so that a body needs no allocation of its own. `take`
@@ -102,7 +103,9 @@ export class ByteWriter {
 
   #grow(bytes: number): void {
     const pending = this.#slab.subarray(this.#start, this.#at);
-    const slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, 2 * pending.length + bytes));
+    // The few bytes that follow a large field must not cause another copy of it.
+    const spareBytes = Math.max(pending.length, spareBytesMin);
+    const slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, pending.length + bytes + spareBytes));
     slab.set(pending);
     this.#slab = slab;
     this.#view = new DataView(slab.buffer, slab.byteOffset, slab.byteLength);

@@ -35,6 +35,7 @@ const writer = new ByteWriter();
 /** A new entry is always bounded and keeps JSON. The formats without that are only read. */
 export function encodeEntry(entry: Omit<ShardEntry, "isBounded" | "keepsJson">): Uint8Array {
   const { stampMicros, commands, separatesWrites, steppedS = 0 } = entry;
+  writer.reserve(commands.reduce((sum, { length }) => sum + lengthBytes + length, boundedHeaderBytes));
   writer.u8(separatesWrites === true ? separateWritesFormat : jsonCountersFormat);
   // Even a broken clock's timestamp must decode on every replica; apply then rejects the commands.
   writer.u64(Math.min(Math.max(0, Math.floor(stampMicros)), Number.MAX_SAFE_INTEGER));

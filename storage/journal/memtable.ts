@@ -14,6 +14,7 @@ import {
   keyBytesAt,
   keyTextAt,
   kindAt,
+  rowEnd,
   rowHeaderBytes,
 } from "./rows.ts";
 import { SortedRowIndex } from "./sorted-rows.ts";
@@ -118,15 +119,16 @@ export class Memtable {
   }
 
   /** Returns the changes of ordinary rows and the deletes of log entries in the base, unordered. */
-  ordinary(range: Range): Change[] {
+  ordinary(range: Range): SizedChange[] {
     const rows = this.#changesIn(this.#sortedRows, range);
     return mayHaveStates(range) ? rows.concat(this.#changesIn(this.#sortedStates, range)) : rows;
   }
 
-  #changesIn(rows: SortedRowIndex, range: Range): Change[] {
+  #changesIn(rows: SortedRowIndex, range: Range): SizedChange[] {
     return rows.positions(range).map((position) => {
       const { page, at } = this.reader.find(position);
-      return new StoredChange(keyTextAt(page, at), () => this.#value(position));
+      const bytes = isDeletion(kindAt(page, at)) ? undefined : rowEnd(page, at) - at - rowHeaderBytes;
+      return new SizedChange(keyTextAt(page, at), () => this.#value(position), bytes);
     });
   }
 
@@ -163,5 +165,16 @@ class StoredChange implements Change {
 
   get value(): Uint8Array | undefined {
     return this.#read();
+  }
+}
+
+/** A change whose size is known without a copy of its value. */
+class SizedChange extends StoredChange {
+  /** Of the key and the value; undefined for a delete. */
+  readonly bytes: number | undefined;
+
+  constructor(text: string, read: () => Uint8Array | undefined, bytes: number | undefined) {
+    super(text, read);
+    this.bytes = bytes;
   }
 }

@@ -37,16 +37,16 @@ export function mergedSize(
   const meanBytes = estimate.bytes / Math.max(1, estimate.keys);
   let bytes = estimate.bytes + entries.bytes;
   let keys = estimate.keys + entries.keys;
-  for (const { text, key, value } of compared) {
+  for (const { text, key, bytes: newBytes } of compared) {
     // A row that is not in memory has passed a Bloom filter, so it probably exists. It is not worth a fetch.
     const old = rowFetch.attempt(() => base.getMany(range.family, [key])[0]);
-    bytes += scale * (sizeOf(text, value) - (old === missed ? meanBytes : sizeOf(text, old)));
-    keys += scale * ((value === undefined ? 0 : 1) - (old === undefined ? 0 : 1));
+    bytes += scale * ((newBytes ?? 0) - (old === missed ? meanBytes : sizeOf(text, old)));
+    keys += scale * ((newBytes === undefined ? 0 : 1) - (old === undefined ? 0 : 1));
   }
   // Count a range that seems small, or much smaller than its changes. A count walks over the base's
   // tombstones, so it runs only with more than `deletionsMax` pending deletes, which an idle node never has.
   const seemsSmall = scale > 1 && keys < Math.max(countedRowsMax, changes.length / 8);
-  if (seemsSmall && changes.filter(({ value }) => value === undefined).length > deletionsMax) {
+  if (seemsSmall && changes.filter((change) => change.bytes === undefined).length > deletionsMax) {
     const { finished, ...counted } = countedSize(engine, range);
     if (finished) return counted;
   }

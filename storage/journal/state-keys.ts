@@ -6,7 +6,11 @@
 import { metaTags } from "#proto";
 import type { Family, Range } from "../contract/engine.ts";
 
-const stateTags: readonly number[] = [metaTags.hostApplied, metaTags.shardState, metaTags.shardVersionLanes];
+const stateTags: readonly number[] = [
+  metaTags.hostApplied,
+  metaTags.shardState,
+  metaTags.shardVersionSections,
+];
 
 /** Whether the key in the `length` bytes at `at` belongs to a group state row. */
 export function isStateKey(family: Family, bytes: Uint8Array, at: number, length: number): boolean {

@@ -129,12 +129,13 @@ function writeEntries(target: ByteWriter, entries: readonly Entry[]): void {
 }
 
 /**
- * Decodes all messages of a body. Entry data points into a copy of the body, because a view into `body`
- * itself would pin a whole socket chunk for as long as the log caches the entry.
+ * Decodes all messages of a body. Entry data pins its buffer for as long as the log caches the entry, so a
+ * body that is a small part of a socket chunk is copied first.
  * @throws ProtocolError
  */
 export function readMessages(body: Uint8Array): GroupMessage[] {
-  const reader = new ByteReader(Buffer.from(body), "raft messages");
+  const isMostOfBuffer = body.length > 0.8 * body.buffer.byteLength;
+  const reader = new ByteReader(isMostOfBuffer ? body : Buffer.from(body), "raft messages");
   const messages: GroupMessage[] = [];
   while (reader.remaining > 0) {
     if (messages.length === messagesMax) throw new ProtocolError("raft messages: too many");
