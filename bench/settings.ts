@@ -6,7 +6,7 @@ import { type BalanceCase, balanceCases } from "./scenarios/balance/cases.ts";
 import { clientCalls } from "./scenarios/client/measure.ts";
 import type { ClientCall } from "./scenarios/client/process.ts";
 import { type CrossingCall, crossingCalls } from "./scenarios/crossing/names.ts";
-import { type HistoryRow, historyRows } from "./scenarios/history/fixture.ts";
+import { type HistoryRow, historyRows, type SteadyCase, steadyCases } from "./scenarios/history/fixture.ts";
 import {
   type DiskName,
   diskNames,
@@ -105,6 +105,7 @@ export interface Settings {
   readonly memoryDataMib: number;
   readonly watchers: number;
   readonly historyRows: readonly HistoryRow[];
+  readonly historyCases: readonly SteadyCase[];
   readonly historyTurns: number;
   readonly historyWarmUpSeconds: number;
   readonly historyKeys: number;
@@ -269,6 +270,7 @@ function withLargeOptions(command: Command): Command {
 }
 
 function withOwnOptions(command: Command): Command {
+  const workloads = `history: the workloads of steady, any of ${steadyCases.join(", ")}`;
   const rows = `history: any of ${historyRows.join(", ")}`;
   return command
     .option("--shard-counts <N,…>", "shards: one cluster for each count", counts, [16, 1_000, 10_000])
@@ -295,6 +297,7 @@ function withOwnOptions(command: Command): Command {
     .option("--memory-data-mib <N>", "memory: data size", count, 2_048)
     .option("--watchers <N>", "watchers: number of clients", count, 1_000)
     .option("--history-rows <NAMES>", rows, someOf(historyRows), historyRows)
+    .option("--history-cases <NAMES>", workloads, someOf(steadyCases), steadyCases)
     .option("--history-turns <N>", "history: pairs of turns with and without history", count, 16)
     .option("--history-warm-up-seconds <N>", "history: warm-up of each cluster", positive, 12)
     .option("--history-keys <N>", "history: keys to restore", atMost(keysMax), 100_000)

@@ -19,7 +19,9 @@ export interface ApplicationSpec extends StoreSpec {
 
 export interface Round extends Loop {
   /** An `insert` puts a new key, at a random place in the key order. */
-  readonly call: ClientCall | "insert";
+  readonly call: ClientCall | "insert" | "put-ttl";
+  /** The choice of keys; by default uniform. `skewed` gives 1 % of the keys a third of the calls. */
+  readonly order?: "ascending" | "skewed";
   readonly seed: string;
 }
 
@@ -33,6 +35,7 @@ const connected = connect(spec);
 const keys = Array.from({ length: spec.keys }, (_, at) => keyName(at));
 const valueSource = seededRandom("values");
 const values = Array.from({ length: 1024 }, () => Buffer.from(valueSource.hex(spec.valueBytes), "hex"));
+let ascending = 0;
 
 async function run(round: Round): Promise<RoundResult> {
   const { call, seed } = round;
@@ -45,12 +48,17 @@ async function run(round: Round): Promise<RoundResult> {
   const get = async (key: string): Promise<void> => {
     if ((await store.get(key)) !== spec.valueBytes) throw new Error(`${key} has a wrong value`);
   };
+  const nextIndex = (): number => {
+    if (round.order === "ascending") return ascending++ % keys.length;
+    if (round.order === undefined) return random.below(keys.length);
+    return Math.floor(keys.length * (random.below(2 ** 20) / 2 ** 20) ** 4);
+  };
   const result = await runLoop(round, () => {
-    const key = call === "insert" ? `new/${random.hex(8)}` : (keys[random.below(keys.length)] as string);
+    const key = call === "insert" ? `new/${random.hex(8)}` : (keys[nextIndex()] as string);
     if (call === "get") return get(key);
-    if (call === "put" || call === "insert")
-      return store.put(key, values[random.below(values.length)] as Buffer);
-    return transfer(Math.max(2, keys.length));
+    if (call === "transfer") return transfer(Math.max(2, keys.length));
+    const value = values[random.below(values.length)] as Buffer;
+    return call === "put-ttl" ? store.putWithTtl(key, value) : store.put(key, value);
   });
   return { ...result, sum: call === "transfer" ? await settledSum(store) : 0 };
 }

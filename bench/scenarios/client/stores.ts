@@ -6,6 +6,8 @@ import type { System } from "../../load/requests.ts";
 
 export interface Store {
   put(key: string, value: Buffer): Promise<unknown>;
+  /** With a TTL that outlasts the run. Only Kvorum has one. */
+  putWithTtl(key: string, value: Buffer): Promise<unknown>;
   /** One request, of at most 128 keys. */
   putAll(entries: readonly (readonly [key: string, value: Buffer])[]): Promise<unknown>;
   /** A linearizable read. @returns the length of the value, or 0 if the key is absent */
@@ -38,6 +40,7 @@ export function kvorumStore({ bytes, counter, op }: typeof ownClient, kv: ownCli
   const values = kv.at("", bytes);
   return {
     put: (key, value) => values.put(key, value),
+    putWithTtl: (key, value) => values.put(key, value, { ttl: "1h" }),
     putAll: async (entries) => {
       const results = await kv.batch(entries.map(([key, value]) => op.put(key, value)));
       for (const result of results) if (result instanceof Error) throw result;
@@ -68,6 +71,7 @@ const repeatableReads = 2;
 export function etcdStore(etcd: Etcd3): Store {
   return {
     put: (key, value) => etcd.put(key).value(value).exec(),
+    putWithTtl: () => Promise.reject(new Error("a key of etcd has a lease, and no TTL")),
     putAll: (entries) =>
       etcd.kv.txn({
         success: entries.map(([key, value]) => ({ request_put: { key: Buffer.from(key), value } })),

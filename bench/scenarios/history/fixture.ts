@@ -13,8 +13,13 @@ import { assertSuccess, type ThroughputOptions } from "../throughput.ts";
 export const historyRows = ["put", "steady", "loss", "restore"] as const;
 export type HistoryRow = (typeof historyRows)[number];
 
+/** The workloads of the row `steady`. */
+export const steadyCases = ["plain", "ttl", "uncached", "ascending", "skewed", "shards"] as const;
+export type SteadyCase = (typeof steadyCases)[number];
+
 export interface HistoryOptions extends ThroughputOptions {
   readonly historyRows: readonly HistoryRow[];
+  readonly historyCases: readonly SteadyCase[];
   readonly historyTurns: number;
   readonly historyWarmUpSeconds: number;
   readonly historyKeys: number;
@@ -39,7 +44,7 @@ export async function commandsOf(
 }
 
 /** The calls of one turn. */
-export type Calls = Pick<Round, "call" | "inFlight">;
+export type Calls = Pick<Round, "call" | "inFlight" | "order">;
 
 export interface Turn {
   readonly perSecond: number;
