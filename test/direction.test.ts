@@ -304,7 +304,7 @@ describe("time, randomness and I/O (R37)", () => {
         .filter(
           (name) =>
             name !== "node:crypto" ||
-            !/import \{ createHash(, type Hash)? \} from "node:crypto"/.test(read(file)),
+            !/import \{ (hash|createHash(, type Hash)?) \} from "node:crypto"/.test(read(file)),
         )
         .filter((name) => name !== "node:path" || !read(file).includes('import { join } from "node:path"'))
         .map((name) => `${file}: ${name}`),

@@ -53,6 +53,23 @@ it("a transfer to a node that has begun to stop is cancelled, not failed (R35)",
   expect(checkOperations(model)).toMatchObject([{ name: "operation.end", state: "cancelled" }]);
 });
 
+it.each([
+  { versionBytes: 0, fails: true },
+  { versionBytes: 512 * 2 ** 20, fails: false },
+])(
+  "R142: after 100 s, a split with $versionBytes bytes of history fails: $fails",
+  ({ versionBytes, fails }) => {
+    const startedMicros = 1e12 - 100e6;
+    const shards = [{ id: 1, on: [1, 2, 3] }];
+    const expected = modelOf(3, shards).shards.get(1)!.descriptor.epoch;
+    const steps: Step[] = [{ kind: "split", expected, boundaries: [Uint8Array.of(1)], children: [] }];
+    const row = operationOf({ kind: "split", steps, stepStartedMicros: startedMicros, startedMicros });
+    const model = modelOf(3, shards, { operations: [row] });
+    Object.assign(model.shards.get(1)!.lead!, { versionBytes });
+    expect(checkOperations(model)).toMatchObject(fails ? [{ state: "failed" }] : []);
+  },
+);
+
 describe("a shard whose split's child has not committed an entry (R93)", () => {
   const swap = { kind: "conf", changes: [{ kind: "remove", id: 13 }], joint: true, added: [] } as const;
   const learner = { kind: "conf", changes: [{ kind: "learner", id: 14 }], joint: false, added: [] } as const;

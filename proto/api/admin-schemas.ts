@@ -632,7 +632,7 @@ export const adminSchemas = {
     properties: {
       shard: { type: "integer" },
       ways: { description: "The number of parts, which have about equal sizes", type: "integer" },
-      bytes: { description: "The shard's size. A split copies no data", type: "integer" },
+      bytes: { description: "The shard's size. A split copies no keys", type: "integer" },
       reason: { type: "string" },
     },
   },

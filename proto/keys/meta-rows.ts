@@ -25,7 +25,7 @@ export const metaTags = {
   shardVersions: 0x15,
   shardUsedKeys: 0x16,
   shardVersionBlocks: 0x17,
-  shardVersionLanes: 0x18,
+  shardVersionSections: 0x18,
   placement: 0x20,
 } as const;
 

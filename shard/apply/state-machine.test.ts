@@ -443,7 +443,7 @@ describe("rows", () => {
       replica.engine,
     );
     expect(other.machine.snapshotRanges().map((range) => countRows(other, range))).toEqual([
-      2, 0, 0, 0, 0, 0, 0, 0, 0,
+      2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
     ]);
   });
 

@@ -46,7 +46,7 @@ function expectStates(f: HistoryFixture, prefixes: readonly string[], states: Re
 }
 
 function logRows(f: HistoryFixture) {
-  const [start, end] = [metaTags.shardVersionBlocks, metaTags.shardVersionLanes + 1].map((tag) =>
+  const [start, end] = [metaTags.shardVersionBlocks, metaTags.shardVersionSections + 1].map((tag) =>
     Uint8Array.of(tag),
   );
   return [...allRows(f.node.engine, { family: "meta", start: start!, end: end! })];
@@ -128,16 +128,16 @@ describe("the version log (R142)", () => {
     f.assertSameReplicas();
   });
 
-  it("a division that no split follows is pruned like any other lane", () => {
+  it("a division that no split follows is pruned like any other section", () => {
     const f = logging(1_000);
     overwrite(f, ["b", "p"], 10, 700);
     const shard = f.shardOf("b");
     f.apply(shard, encodeDivideVersions(["c", "k", "z"].map(bytes)));
-    expect([shard.versions.log.isDividing, shard.versions.log.lanes.length]).toEqual([true, 3]);
+    expect([shard.versions.log.isDividing, shard.versions.log.sections.length]).toEqual([true, 3]);
     f.nowMicros += 1_300_000;
     const states = overwrite(f, ["p"], 2);
     f.trimAll();
-    expect([shard.versions.log.isDividing, shard.versions.log.lanes.length]).toEqual([false, 1]);
+    expect([shard.versions.log.isDividing, shard.versions.log.sections.length]).toEqual([false, 1]);
     states.push(...overwrite(f, ["p"], 2));
     overwrite(f, ["b"], 2);
     expectStates(f, ["p"], states);

@@ -1,5 +1,5 @@
 /**
- * The blocks of a version log (ADR 129): `tag | keyspace | escaped start of the lane | f64 revision` → the
+ * The blocks of a version log (ADR 129): `tag | keyspace | escaped start of the section | f64 revision` → the
  * records of consecutive puts, in the order of their revisions. No record's revision exceeds that in the key,
  * and all exceed that in the key of the previous block.
  *
@@ -132,13 +132,18 @@ export function packed(records: readonly LogRecord[]): LogRecord[][] {
   return blocks;
 }
 
-/** @param laneStart - an encoded key */
-export function blockRow(keyspace: number, laneStart: Uint8Array, revision: number): Uint8Array {
-  return savedRow(metaTags.shardVersionBlocks, keyspace, laneStart, revision);
+/** @param sectionStart - an encoded key */
+export function blockRow(keyspace: number, sectionStart: Uint8Array, revision: number): Uint8Array {
+  return savedRow(metaTags.shardVersionBlocks, keyspace, sectionStart, revision);
 }
 
-/** The blocks of a lane whose keys have revisions from `first` to `last`. */
-export function blocksBetween(keyspace: number, laneStart: Uint8Array, first: number, last: number): Range {
-  const start = blockRow(keyspace, laneStart, first);
-  return { family: "meta", start, end: blockRow(keyspace, laneStart, last + 1) };
+/** The blocks of a section whose keys have revisions from `first` to `last`. */
+export function blocksBetween(
+  keyspace: number,
+  sectionStart: Uint8Array,
+  first: number,
+  last: number,
+): Range {
+  const start = blockRow(keyspace, sectionStart, first);
+  return { family: "meta", start, end: blockRow(keyspace, sectionStart, last + 1) };
 }

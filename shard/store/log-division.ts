@@ -1,5 +1,5 @@
 /**
- * Divides a lane of a version log before a split (R142). The new lanes follow their source, and share one
+ * Divides a section of a version log before a split (R142). The new sections follow their source, and share one
  * `undividedRevision`, which falls as their records leave the source's blocks.
  * @module
  */
@@ -7,30 +7,30 @@ import { compareBytes } from "#proto";
 import { invariant, partitionPoint } from "#runtime";
 import { Budget } from "./budget.ts";
 import { type LogRecord, recordsOf } from "./log-blocks.ts";
-import type { Lane } from "./log-lane.ts";
+import type { Section } from "./log-section.ts";
 import type { RowBatch } from "./ranges.ts";
 
 /** The blocks that one command moves (R13). Part of the log's meaning (R11). */
 const slice = { rows: 256, bytes: 512 * 1024 };
 
-/** Continues the divisions among a shard's lanes by one slice. */
-export function moveUndivided(batch: RowBatch, lanes: readonly Lane[]): void {
+/** Continues the divisions among a shard's sections by one slice. */
+export function moveUndivided(batch: RowBatch, sections: readonly Section[]): void {
   const budget = new Budget(slice.rows, slice.bytes);
-  for (const [at, source] of lanes.entries()) {
+  for (const [at, source] of sections.entries()) {
     if (budget.isSpent) return;
     if (source.undividedRevision > 0) continue;
     let end = at + 1;
-    while ((lanes[end]?.undividedRevision ?? 0) > 0) end += 1;
-    if (end > at + 1) moveNewest(batch, source, lanes.slice(at + 1, end), budget);
+    while ((sections[end]?.undividedRevision ?? 0) > 0) end += 1;
+    if (end > at + 1) moveNewest(batch, source, sections.slice(at + 1, end), budget);
   }
 }
 
 /** Moves the newest undivided records, so that pruning, which takes the oldest, has less to rewrite. */
-function moveNewest(batch: RowBatch, source: Lane, targets: readonly Lane[], budget: Budget): void {
+function moveNewest(batch: RowBatch, source: Section, targets: readonly Section[], budget: Budget): void {
   const undividedRevision = targets[0]?.undividedRevision;
   invariant(
-    targets.every((lane) => lane.undividedRevision === undividedRevision),
-    "the lanes of one division advance together (R142)",
+    targets.every((section) => section.undividedRevision === undividedRevision),
+    "the sections of one division advance together (R142)",
   );
   const blocks: LogRecord[][] = [];
   const takeBlock = (row: Uint8Array, value: Uint8Array): void => {
@@ -40,11 +40,11 @@ function moveNewest(batch: RowBatch, source: Lane, targets: readonly Lane[], bud
   const last = budget.walk(batch, source.blocks(source.oldestRevision, undividedRevision), takeBlock, true);
   budget.spendSeek();
   const records = blocks.reverse().flat();
-  const byLane = Map.groupBy(records, ({ key }) => {
+  const bySection = Map.groupBy(records, ({ key }) => {
     const following = partitionPoint(targets, ({ start }) => compareBytes(start, key) <= 0);
     return targets[following - 1] ?? source;
   });
-  for (const [lane, own] of byLane) lane.putBlocks(batch, own);
+  for (const [section, own] of bySection) section.putBlocks(batch, own);
   const firstMoved = last === undefined ? undefined : records[0];
-  for (const lane of targets) lane.setUndivided(firstMoved === undefined ? 0 : firstMoved.revision - 1);
+  for (const section of targets) section.setUndivided(firstMoved === undefined ? 0 : firstMoved.revision - 1);
 }

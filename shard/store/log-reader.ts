@@ -2,7 +2,7 @@ import { equalBytes } from "#proto";
 import { invariant, partitionPoint } from "#runtime";
 import { Budget } from "./budget.ts";
 import { type LogRecord, recordsOf } from "./log-blocks.ts";
-import type { Lane } from "./log-lane.ts";
+import type { Section } from "./log-section.ts";
 import { timeOfSaved } from "./past-rows.ts";
 import type { RowSource } from "./ranges.ts";
 import type { RowWriter } from "./state-rows.ts";
@@ -11,7 +11,7 @@ import type { VersionLog } from "./version-log.ts";
 /** The longest end of a log that is read whole, in blocks and bytes. */
 const recentMax = { rows: 128, bytes: 256 * 1024 };
 
-/** A block that a reader has loaded. It has every record of its lane between its two revisions. */
+/** A block that a reader has loaded. It has every record of its section between its two revisions. */
 interface LoadedBlock {
   /** Undefined for the open block. */
   readonly row: Uint8Array | undefined;
@@ -30,8 +30,8 @@ export class LogReader {
   seeks = 0;
   readonly #source: RowSource;
   readonly #log: VersionLog;
-  /** Ascending in each lane. */
-  readonly #loaded = new Map<Lane, LoadedBlock[]>();
+  /** Ascending in each section. */
+  readonly #loaded = new Map<Section, LoadedBlock[]>();
 
   constructor(source: RowSource, log: VersionLog) {
     this.#source = source;
@@ -49,7 +49,7 @@ export class LogReader {
   }
 
   mayHaveRecordsFrom(revision: number): boolean {
-    return this.#log.lanes.some(({ lastRevision }) => lastRevision >= revision);
+    return this.#log.sections.some(({ lastRevision }) => lastRevision >= revision);
   }
 
   /**
@@ -58,16 +58,16 @@ export class LogReader {
    */
   recordsFrom(revision: number): LogRecord[] | undefined {
     const budget = new Budget(recentMax.rows, recentMax.bytes);
-    const blocks: [lane: Lane, row?: Uint8Array, value?: Uint8Array][] = [];
-    for (const lane of this.#log.lanes) {
-      if (lane.lastRevision < revision) continue;
-      const recent = lane.blocks(Math.max(revision, lane.oldestRevision));
-      budget.walk(this.#source, recent, (row, value) => blocks.push([lane, row, value]));
-      budget.spendRow(lane.openBytes);
+    const blocks: [section: Section, row?: Uint8Array, value?: Uint8Array][] = [];
+    for (const section of this.#log.sections) {
+      if (section.lastRevision < revision) continue;
+      const recent = section.blocks(Math.max(revision, section.oldestRevision));
+      budget.walk(this.#source, recent, (row, value) => blocks.push([section, row, value]));
+      budget.spendRow(section.openBytes);
       if (budget.isSpent) return undefined;
-      blocks.push([lane]);
+      blocks.push([section]);
     }
-    const records = blocks.flatMap(([lane, row, value]) => this.#add(lane, row, value).records);
+    const records = blocks.flatMap(([section, row, value]) => this.#add(section, row, value).records);
     return records.filter((record) => record.revision >= revision);
   }
 
@@ -82,39 +82,39 @@ export class LogReader {
 
   /** Writes each edited block once. */
   write(tx: RowWriter): void {
-    for (const [lane, blocks] of this.#loaded)
-      for (const { row, records, isEdited } of blocks) if (isEdited) lane.rewrite(tx, row, records);
+    for (const [section, blocks] of this.#loaded)
+      for (const { row, records, isEdited } of blocks) if (isEdited) section.rewrite(tx, row, records);
     this.#loaded.clear();
   }
 
   #blockOf(key: Uint8Array, revision: number): LoadedBlock | undefined {
-    const lane = this.#log.laneOf(key, revision);
-    if (lane === undefined) return undefined;
-    const blocks = this.#blocksOf(lane);
+    const section = this.#log.sectionOf(key, revision);
+    if (section === undefined) return undefined;
+    const blocks = this.#blocksOf(section);
     const known = blocks[partitionPoint(blocks, ({ lastRevision }) => lastRevision < revision)];
     if (known !== undefined && known.firstRevision <= revision) return known;
-    const [row, value] = this.#source.scan(lane.blocks(revision), { limit: 1 }).rows;
+    const [row, value] = this.#source.scan(section.blocks(revision), { limit: 1 }).rows;
     this.seeks += 1;
-    const block = this.#add(lane, row, value);
+    const block = this.#add(section, row, value);
     block.firstRevision = Math.min(block.firstRevision, revision);
     return block;
   }
 
   /** Adds a closed block, or without a row the open one, unless it is loaded already. */
-  #add(lane: Lane, row: Uint8Array | undefined, value: Uint8Array | undefined): LoadedBlock {
-    const blocks = this.#blocksOf(lane);
+  #add(section: Section, row: Uint8Array | undefined, value: Uint8Array | undefined): LoadedBlock {
+    const blocks = this.#blocksOf(section);
     const lastRevision = row === undefined ? Number.POSITIVE_INFINITY : timeOfSaved(row);
     const at = partitionPoint(blocks, (block) => block.lastRevision < lastRevision);
     const known = blocks[at];
     if (known?.lastRevision === lastRevision) return known;
-    const records = value === undefined ? lane.openRecords() : recordsOf(value);
+    const records = value === undefined ? section.openRecords() : recordsOf(value);
     const firstRevision = records[0]?.revision ?? lastRevision;
     const block = { row, firstRevision, lastRevision, records, isEdited: false };
     blocks.splice(at, 0, block);
     return block;
   }
 
-  #blocksOf(lane: Lane): LoadedBlock[] {
-    return this.#loaded.getOrInsertComputed(lane, () => []);
+  #blocksOf(section: Section): LoadedBlock[] {
+    return this.#loaded.getOrInsertComputed(section, () => []);
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { Engine, Range } from "#storage";
 import { recordsOf } from "./log-blocks.ts";
-import type { Lane } from "./log-lane.ts";
+import type { Section } from "./log-section.ts";
 import type { VersionLog } from "./version-log.ts";
 
 /** The periods of about equal bytes into which a log is divided. */
@@ -22,33 +22,44 @@ export interface KeySize {
  * Some records in no order, each with the bytes of the log that it stands for.
  * @throws ProtocolError
  */
-export function sampleLog(engine: Engine, { lanes }: VersionLog): KeySize[] {
-  const laneBytes = lanes.map((lane) => engine.approximateSize(lane.blocks()).bytes);
-  const totalBytes = laneBytes.reduce((sum, bytes) => sum + bytes, 0);
+export function sampleLog(engine: Engine, { sections }: VersionLog): KeySize[] {
+  const sectionBytes = sections.map((section) => engine.approximateSize(section.blocks()).bytes);
+  const totalBytes = sectionBytes.reduce((sum, bytes) => sum + bytes, 0);
   const periodBytes = Math.max(totalBytes / periods, periodLimits.maxBytes);
-  return lanes.flatMap((lane, at) => [
-    ...sampleLane(engine, lane, laneBytes[at] ?? 0, periodBytes),
-    ...lane.openRecords().map(({ key, bytes }) => ({ key, bytes: bytes.length })),
+  return sections.flatMap((section, at) => [
+    ...sampleSection(engine, section, sectionBytes[at] ?? 0, periodBytes),
+    ...section.openRecords().map(({ key, bytes }) => ({ key, bytes: bytes.length })),
   ]);
 }
 
-function sampleLane(engine: Engine, lane: Lane, laneBytes: number, periodBytes: number): KeySize[] {
-  const count = Math.ceil(laneBytes / periodBytes);
+function sampleSection(
+  engine: Engine,
+  section: Section,
+  sectionBytes: number,
+  periodBytes: number,
+): KeySize[] {
+  const count = Math.ceil(sectionBytes / periodBytes);
   if (count === 0) return [];
   if (periodBytes === periodLimits.maxBytes) {
     const limits = { limit: count * periods, maxBytes: 2 * count * periodBytes };
-    return weighted(readSizes(engine, lane.blocks(), limits), laneBytes);
+    return weighted(readSizes(engine, section.blocks(), limits), sectionBytes);
   }
-  const sizes = periodsOf(engine, lane, lane.oldestRevision, lane.lastRevision, periodBytes).flatMap(
+  const sizes = periodsOf(engine, section, section.oldestRevision, section.lastRevision, periodBytes).flatMap(
     (range) =>
       weighted(readSizes(engine, range, periodLimits), Math.max(1, engine.maintenance.sampledBytes(range))),
   );
-  return weighted(sizes, laneBytes);
+  return weighted(sizes, sectionBytes);
 }
 
 /** Bisects the revisions by the store's size sample, because writes come in bursts. That needs no I/O. */
-function periodsOf(engine: Engine, lane: Lane, first: number, last: number, periodBytes: number): Range[] {
-  const range = lane.blocks(first, last);
+function periodsOf(
+  engine: Engine,
+  section: Section,
+  first: number,
+  last: number,
+  periodBytes: number,
+): Range[] {
+  const range = section.blocks(first, last);
   if (first === last || engine.maintenance.sampledBytes(range) <= periodBytes) return [range];
   const middle = Math.floor((first + last) / 2);
   const halves = [
@@ -56,8 +67,8 @@ function periodsOf(engine: Engine, lane: Lane, first: number, last: number, peri
     [middle + 1, last],
   ] as const;
   return halves
-    .filter(([from, to]) => engine.maintenance.sampledBytes(lane.blocks(from, to)) > 0)
-    .flatMap(([from, to]) => periodsOf(engine, lane, from, to, periodBytes));
+    .filter(([from, to]) => engine.maintenance.sampledBytes(section.blocks(from, to)) > 0)
+    .flatMap(([from, to]) => periodsOf(engine, section, from, to, periodBytes));
 }
 
 function readSizes(engine: Engine, range: Range, limits: typeof periodLimits): KeySize[] {

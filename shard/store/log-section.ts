@@ -22,19 +22,19 @@ const noBuffer: Buffer = Buffer.alloc(0);
 
 /**
  * One sequence of blocks in a version log. It has the logged versions of the keys from its start up to the
- * start of the shard's next lane. Its newest records form the open block, which is stored in the lane's own
+ * start of the shard's next section. Its newest records form the open block, which is stored in the section's own
  * row: `tag | keyspace | escaped start`. Blocks close by their size alone, so replicas are equal (R38).
  */
-export class Lane {
+export class Section {
   readonly keyspace: number;
   /** An encoded key. */
   readonly start: Uint8Array;
-  /** No record of this lane has a lower revision. */
+  /** No record of this section has a lower revision. */
   oldestRevision: number;
-  /** No record of this lane has a higher revision. */
+  /** No record of this section has a higher revision. */
   lastRevision: number;
   #undividedRevision = 0;
-  /** Whether the lane's row is outdated. */
+  /** Whether the section's row is outdated. */
   #isDirty = true;
   readonly #row: Uint8Array;
   /** Holds the open block. Appends reuse it, so nothing may keep a view. */
@@ -47,21 +47,21 @@ export class Lane {
     this.start = Uint8Array.from(start);
     this.oldestRevision = oldestRevision;
     this.lastRevision = lastRevision;
-    this.#row = Uint8Array.from(keyspaceRow(metaTags.shardVersionLanes, keyspace, escapeKey(start)));
+    this.#row = Uint8Array.from(keyspaceRow(metaTags.shardVersionSections, keyspace, escapeKey(start)));
   }
 
   /** @throws ProtocolError */
-  static decode(keyspace: number, row: Uint8Array, value: Uint8Array): Lane {
-    const f = FieldReader.of(value, "lane of a version log");
+  static decode(keyspace: number, row: Uint8Array, value: Uint8Array): Section {
+    const f = FieldReader.of(value, "section of a version log");
     f.choice([stateFormat]);
-    const lane = new Lane(keyspace, keyOfSaved(row), f.integer(), f.integer());
-    lane.#undividedRevision = f.integer();
-    lane.#setOpenBlock(f.bytes());
-    lane.#isDirty = false;
-    return lane;
+    const section = new Section(keyspace, keyOfSaved(row), f.integer(), f.integer());
+    section.#undividedRevision = f.integer();
+    section.#setOpenBlock(f.bytes());
+    section.#isDirty = false;
+    return section;
   }
 
-  /** During a division, the records up to this revision are still in an earlier lane; otherwise 0. */
+  /** During a division, the records up to this revision are still in an earlier section; otherwise 0. */
   get undividedRevision(): number {
     return this.#undividedRevision;
   }
@@ -80,14 +80,14 @@ export class Lane {
     return recordsOf(Buffer.from(this.#openBlock));
   }
 
-  /** The closed blocks that may have a record from revision `first` on, up to the one whose key has `last`. */
+  /** The closed blocks whose keys have a revision from `first` to `last`. */
   blocks(first: number = this.oldestRevision, last: number = this.lastRevision): Range {
     return blocksBetween(this.keyspace, this.start, first, last);
   }
 
   /** @returns the bytes of the record */
   append(tx: RowWriter, key: Uint8Array, commitMicros: number, version: Version): number {
-    invariant(version.revision > this.lastRevision, "a lane's revisions ascend (R142)");
+    invariant(version.revision > this.lastRevision, "a section's revisions ascend (R142)");
     const bytes = recordBytesOf(key, version);
     if (this.#openBytes + bytes > blockBytesMax) this.closeBlock(tx);
     this.lastRevision = version.revision;
@@ -167,17 +167,17 @@ export class Lane {
     tx.put("meta", this.#row, encodeTransient(fields));
   }
 
-  /** Deletes the row of a lane that has no records. */
+  /** Deletes the row of a section that has no records. */
   remove(tx: RowWriter): void {
-    invariant(this.#openBytes === 0, "a lane is pruned before it is removed (R142)");
+    invariant(this.#openBytes === 0, "a section is pruned before it is removed (R142)");
     tx.delete("meta", this.#row);
   }
 
-  copy(): Lane {
-    const lane = new Lane(this.keyspace, this.start, this.oldestRevision, this.lastRevision);
-    lane.#undividedRevision = this.undividedRevision;
-    lane.#setOpenBlock(this.#openBlock);
-    return lane;
+  copy(): Section {
+    const section = new Section(this.keyspace, this.start, this.oldestRevision, this.lastRevision);
+    section.#undividedRevision = this.undividedRevision;
+    section.#setOpenBlock(this.#openBlock);
+    return section;
   }
 
   get #openBlock(): Uint8Array {

@@ -50,9 +50,9 @@ const idempotencyRecords = metaRows(metaTags.shardIdempotency);
 const undo = metaRows(metaTags.shardUndo);
 const versions = metaRows(metaTags.shardVersions);
 const usedKeys = metaRows(metaTags.shardUsedKeys);
-/** The rows of a version log are ordered by the first key of their lane. */
+/** The rows of a version log are ordered by the first key of their section. */
 const versionBlocks = metaRows(metaTags.shardVersionBlocks);
-const versionLanes = metaRows(metaTags.shardVersionLanes);
+const versionSections = metaRows(metaTags.shardVersionSections);
 
 const keyed: readonly KeyedRows[] = [
   legacySessions,
@@ -62,7 +62,7 @@ const keyed: readonly KeyedRows[] = [
   versions,
   usedKeys,
   versionBlocks,
-  versionLanes,
+  versionSections,
   data,
 ];
 /** @param shard - undefined before the replica is initialised */
@@ -121,8 +121,8 @@ export function blocksRange(shard: KeyRange): Range {
   return rangeOf(versionBlocks, shard);
 }
 
-export function lanesRange(shard: KeyRange): Range {
-  return rangeOf(versionLanes, shard);
+export function sectionsRange(shard: KeyRange): Range {
+  return rangeOf(versionSections, shard);
 }
 
 export function idempotencyRange(shard: ShardDescriptor): Range {

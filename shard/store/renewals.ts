@@ -72,9 +72,9 @@ export class ReplacedRows {
   }
 
   /**
-   * Finds the last of consecutive renewals by bisecting the time of the keyed versions, so that the cost grows
-   * only with the logarithm of their number (R13). Throughout, the key has the body after `lowMicros`, and
-   * its first keyed version from `highMicros` on has another.
+   * Finds the last of consecutive renewals by bisecting the time of the keyed versions, so that the cost
+   * grows only with the logarithm of their number (R13). Throughout, the key has the body after `lowMicros`,
+   * and its first keyed version from `highMicros` on has another.
    */
   #search(key: Uint8Array, afterMicros: number, digest: Uint8Array): Uint8Array | undefined {
     const reader = new VersionReader(this.#source);

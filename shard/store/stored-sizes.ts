@@ -36,7 +36,10 @@ export function estimateTotals(engine: Engine, shard: KeyRange, { hasVersions, l
   if (!hasVersions) return live;
   const keyedBytes = engine.approximateSize(versionsRange(shard)).bytes;
   const closedBytes = log.isEmpty ? 0 : engine.approximateSize(blocksRange(shard)).bytes;
-  const versionBytes = log.lanes.reduce((sum, lane) => sum + lane.openBytes, keyedBytes + closedBytes);
+  const versionBytes = log.sections.reduce(
+    (sum, section) => sum + section.openBytes,
+    keyedBytes + closedBytes,
+  );
   return { keys: live.keys, bytes: live.bytes + versionBytes, versionBytes };
 }
 
@@ -54,8 +57,8 @@ export function estimateSize(engine: Engine, shard: KeyRange, history: History):
 export function allVersionBytes(engine: Engine): number {
   const bytesOf = (tag: number): number =>
     engine.approximateSize({ family: "meta", start: Uint8Array.of(tag), end: Uint8Array.of(tag + 1) }).bytes;
-  const { shardVersions, shardVersionBlocks, shardVersionLanes } = metaTags;
-  return bytesOf(shardVersions) + bytesOf(shardVersionBlocks) + bytesOf(shardVersionLanes);
+  const { shardVersions, shardVersionBlocks, shardVersionSections } = metaTags;
+  return bytesOf(shardVersions) + bytesOf(shardVersionBlocks) + bytesOf(shardVersionSections);
 }
 
 /** The live keys of a range, from one of its ends. `finished` is false if the limits have left some out. */

@@ -70,7 +70,7 @@ export class VersionReader {
     return this.#runUpTo({ key, newestMicros: afterMicros }, afterMicros).reverse();
   }
 
-  /** Reads the versions of one key. A page ends only after a whole run and the keyed version that names it. */
+  /** Reads the versions of one key. A page never separates a run from the keyed version that names it. */
   ofChain(chain: Chain, budget: Budget): ChainPage {
     if (this.#source.log.isEmpty) return this.keyed.ofChain(chain, budget);
     return chain.isNewestFirst === true ? this.#newestFirst(chain, budget) : this.#oldestFirst(chain, budget);

@@ -283,7 +283,7 @@ export class WriteSet {
   #savedCommit(first: StagedChange): Commit {
     const changes = this.#others === undefined ? [first] : [first, ...this.#others.values()];
     const { by, action, extent = this.#extentOf(changes) } = this.#origin;
-    if (this.#lastSaved !== undefined) {
+    if (this.#lastSaved !== undefined && !this.#shard.separatesWrites) {
       this.#savedKeys ??= new Set();
       for (const { key } of this.#lastSaved) this.#savedKeys.add(latin1Of(key));
     }

@@ -2,7 +2,6 @@
  * The shards of one keyspace with key history, on two nodes. The test supplies the commands.
  * @module
  */
-import assert from "node:assert/strict";
 import {
   compareBytes,
   dataKey,
@@ -21,7 +20,7 @@ import {
   type Txn,
   type TxnOp,
 } from "#proto";
-import { VirtualClock } from "#runtime";
+import { invariant, VirtualClock } from "#runtime";
 import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import type { CommandResult } from "../apply/command.ts";
@@ -242,9 +241,11 @@ export class HistoryFixture {
   assertSameReplicas(): void {
     this.other.flush();
     const hashes = ({ shards }: Replicas): string[] => [...shards.values()].map((shard) => shard.stateHash());
-    assert.deepEqual(hashes(this.other), hashes(this.node));
-    for (const { currentDescriptor, versions } of this.shards)
-      assert.equal(versionLogViolation(this.node.engine, currentDescriptor, versions), undefined);
+    invariant(`${hashes(this.other)}` === `${hashes(this.node)}`, "replicas are equal (R38)");
+    for (const { currentDescriptor, versions } of this.shards) {
+      const violation = versionLogViolation(this.node.engine, currentDescriptor, versions);
+      invariant(violation === undefined, `${violation} (R142)`);
+    }
   }
 }
 
@@ -256,7 +257,7 @@ interface StoredVersion extends Version {
 }
 
 function defined<T>(value: T | undefined): T {
-  assert(value !== undefined);
+  invariant(value !== undefined, "the fixture has the shard");
   return value;
 }
 

@@ -5,7 +5,7 @@
 import { equalBytes, hexOf, inRange } from "#proto";
 import { Budget } from "../store/budget.ts";
 import { isLoggable, type LogRecord, recordsOf } from "../store/log-blocks.ts";
-import type { Lane } from "../store/log-lane.ts";
+import type { Section } from "../store/log-section.ts";
 import { blocksRange, type KeyRange } from "../store/owned-rows.ts";
 import { keyOfSaved, timeOfSaved } from "../store/past-rows.ts";
 import { allRows, type RowSource } from "../store/ranges.ts";
@@ -16,25 +16,25 @@ import type { VersionTable } from "./version-table.ts";
 
 interface StoredRecord {
   readonly record: LogRecord;
-  /** Undefined if its block belongs to no lane. */
-  readonly lane: Lane | undefined;
+  /** Undefined if its block belongs to no section. */
+  readonly section: Section | undefined;
   /** The revision in its block's key; infinite in the open block. */
   readonly blockRevision: number;
 }
 
-/** Every stored record, whether or not a reader would find it. Each lane's ascend. */
+/** Every stored record, whether or not a reader would find it. Each section's ascend. */
 export function storedRecords(
   rows: RowSource,
   shard: KeyRange,
   log: VersionLog = new VersionLog().load(rows, shard),
 ): StoredRecord[] {
   const closed = [...allRows(rows, blocksRange(shard))].flatMap(([row, value]) => {
-    const lane = log.lanes.find(({ start }) => equalBytes(start, keyOfSaved(row)));
-    return recordsOf(value).map((record) => ({ record, lane, blockRevision: timeOfSaved(row) }));
+    const section = log.sections.find(({ start }) => equalBytes(start, keyOfSaved(row)));
+    return recordsOf(value).map((record) => ({ record, section, blockRevision: timeOfSaved(row) }));
   });
   const blockRevision = Number.POSITIVE_INFINITY;
-  const open = log.lanes.flatMap((lane) =>
-    lane.openRecords().map((record) => ({ record, lane, blockRevision })),
+  const open = log.sections.flatMap((section) =>
+    section.openRecords().map((record) => ({ record, section, blockRevision })),
   );
   return [...closed, ...open];
 }
@@ -47,14 +47,15 @@ export function versionLogViolation(
 ): string | undefined {
   const log = new VersionLog().load(rows, range);
   if (!versions.hasVersions && !log.isEmpty) return "no sweep will prune the log";
-  const lastOfLane = new Map<Lane, number>();
+  const lastOfSection = new Map<Section, number>();
   const byKey = new Map<string, LogRecord[]>();
-  for (const { record, lane, blockRevision } of storedRecords(rows, range, log)) {
+  for (const { record, section, blockRevision } of storedRecords(rows, range, log)) {
     const { key, revision } = record;
     const name = `the record of ${hexOf(key)} at revision ${revision}`;
-    if (lane === undefined || revision < lane.oldestRevision) return `pruning will not find ${name}`;
-    if (revision > blockRevision || revision <= (lastOfLane.get(lane) ?? 0)) return `${name} is out of order`;
-    lastOfLane.set(lane, revision);
+    if (section === undefined || revision < section.oldestRevision) return `pruning will not find ${name}`;
+    if (revision > blockRevision || revision <= (lastOfSection.get(section) ?? 0))
+      return `${name} is out of order`;
+    lastOfSection.set(section, revision);
     if (!isLoggable(key, record.micros, decodeVersion(record.value))) return `${name} must be keyed`;
     if (!versions.isActive || record.micros <= versions.sinceMicros) continue;
     if (!inRange(key, range.start, range.end)) return `${name} belongs to another shard`;

@@ -295,8 +295,8 @@ export class VersionTable {
     const next = countLogged(batch, shard, { from: sweep.from, budget }, count);
     this.#sweep = next && { ...sweep, from: next };
     if (next !== undefined) return;
-    for (const lane of this.log.lanes)
-      for (const { micros, bytes } of lane.openRecords()) count(micros, bytes.length);
+    for (const section of this.log.sections)
+      for (const { micros, bytes } of section.openRecords()) count(micros, bytes.length);
     this.#endSweep(sweep.counted);
   }
 

@@ -64,7 +64,7 @@ it("R142: reads of the past are exact while version logs are pruned, divided, me
     "reads before the window",
     "keys purged",
     "divisions in progress",
-    "logs with several lanes",
+    "logs with several sections",
   ]));
 
 it("R74: EXEC never commits after a watched key was modified", () =>

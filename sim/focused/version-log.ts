@@ -9,7 +9,7 @@ import type { Random } from "#runtime";
 import { Violation } from "../checker/violation.ts";
 import type { RouterRequest } from "../cluster/endpoint.ts";
 import type { Fault } from "../faults/schedule.ts";
-import { calmPlan, every } from "../mutants/calm-plan.ts";
+import { calmPlan, every, type Untimed } from "../mutants/calm-plan.ts";
 import type { Plan } from "../plan.ts";
 import { pickOne } from "../workload/choices.ts";
 import { keyOf } from "../workload/router-calls.ts";
@@ -19,25 +19,28 @@ import { versionLogMutants } from "./version-log-mutants.ts";
 
 const keyspace = "default";
 const timeoutMs = 1_000;
-const faultMs = 3_000;
+const faultMs = 3_600;
 const prefixes = [..."5Ms"];
 const lifetime = { kind: "for", ms: 3_600_000 } as const;
+
+const calmRuns = { plan: reshaping, phases: (run: FocusedRun): Promise<void> => phases(run, false) };
 
 export const versionLog: Focus = {
   name: "version-log",
   plan: (seed) => {
     const calm = { ...reshaping(seed), nodes: 4 };
-    const moves = every(1_100, 200 + (seed % 900), 2, (i) => ({ kind: "move", forMs: 1, shard: 0, to: 3 - i }));
+    const move = (i: number): Untimed => ({ kind: "move", forMs: 1, shard: 0, to: 3 - i });
+    const moves = seed % 3 === 0 ? every(1_300, 100 + (seed % 900), 2, move) : [];
     const limits = { ...calm.limits, compactLogBytes: 20_000, compactCapBytes: 40_000 };
     return withFailovers({ ...calm, limits, faults: [...calm.faults, ...moves] }, 2, []);
   },
   phases: (run) => phases(run, run.plan.seed % 4 < 2),
-  mutants: versionLogMutants({ plan: reshaping, phases: (run) => phases(run, false) }),
+  mutants: versionLogMutants.map((mutant) => ({ ...mutant, runs: calmRuns })),
 };
 
 /** The first shard splits and merges in turn. */
 function reshaping(seed: number): Plan {
-  const faults: Fault[] = every(700, 500, 4, (i) =>
+  const faults: Fault[] = every(300, 500, 10, (i) =>
     i % 2 === 0
       ? { kind: "split", forMs: 1, shard: 0, ways: 2 + (seed % 2) }
       : { kind: "merge", forMs: 1, shard: 0 },
@@ -48,6 +51,7 @@ function reshaping(seed: number): Plan {
 /** @param isFlooded - a log then takes several commands to divide */
 async function phases(run: FocusedRun, isFlooded: boolean): Promise<void> {
   await run.form();
+  // Only the short window is pruned during a run.
   const settings = { name: keyspace, history_ms: run.plan.seed % 2 === 0 ? 3_600_000 : 1_500 };
   await run.complete("history starts", 10_000, () =>
     run.wait<true>((done) => run.cluster.admin.insist("keyspaces.patch", settings, () => done(true))),
@@ -65,7 +69,7 @@ function checkLogs(run: FocusedRun): void {
   run.cluster.compareStates();
   for (const { versions } of run.cluster.nodes.flatMap((node) => node.shards)) {
     if (versions.log.isDividing) run.count("divisions in progress");
-    if (versions.log.lanes.length > 1) run.count("logs with several lanes");
+    if (versions.log.sections.length > 1) run.count("logs with several sections");
   }
 }
 

@@ -141,6 +141,7 @@ const simulations = [
   ["load", "placement on saturated nodes", [sim, "--convergence", "--load"]],
   ["recovery", "a recovery under transactions", [sim, "--focus", "recovery"]],
   ["barrier", "an upgrade from too old a release", [sim, "--focus", "barrier"]],
+  ["version-log", "reads of the past beside purges, splits and merges", [sim, "--focus", "version-log"]],
   ["lock-delay", "Consul's lock delay", [sim, "--focus", "lock-delay"]],
   ["redis-watch", "Redis's WATCH", [sim, "--focus", "redis-watch"]],
   ["redis-scripts", "Redis's scripts", [sim, "--focus", "redis-scripts"]],
