@@ -121,6 +121,7 @@ export {
   decodeValueRow,
   encodeValueRow,
   expiryOfRow,
+  readSafeInteger,
   revisionOfRow,
   rowWithoutValue,
   type StoredValue,

@@ -79,12 +79,12 @@ export function decodeValueRow(bytes: Uint8Array, start = 0, end: number = bytes
   const valueAt = typeAt + (bytes[typeAt - 1] ?? 0);
   if (format < formatPlain || format > formatOutlivingLease || typeAt > end || valueAt > end)
     throw new ProtocolError("value row: unknown format or too short");
-  const revision = readInteger(bytes, start + revisionAt);
+  const revision = readSafeInteger(bytes, start + revisionAt);
   const contentType = shortText(bytes, typeAt, valueAt);
   const value = bytes.subarray(valueAt, end);
   if (format === formatPlain) return { revision, contentType, value };
   if (format === formatExpiring)
-    return { revision, contentType, expiresMs: readInteger(bytes, start + expiresAt), value };
+    return { revision, contentType, expiresMs: readSafeInteger(bytes, start + expiresAt), value };
   const lease = leaseIdOfBytes(bytes.subarray(start + leaseAt, typeAt - 1));
   return { revision, contentType, lease, ...(format === formatLeased ? {} : { outlivesLease: true }), value };
 }
@@ -113,7 +113,7 @@ export function valueBytesOfRow(row: Uint8Array): number {
 export function revisionOfRow(row: Uint8Array | undefined): number {
   if (row === undefined) return 0;
   if (row.length < expiresAt) throw new ProtocolError("value row: too short");
-  return readInteger(row, revisionAt);
+  return readSafeInteger(row, revisionAt);
 }
 
 /**
@@ -121,13 +121,16 @@ export function revisionOfRow(row: Uint8Array | undefined): number {
  * @throws ProtocolError
  */
 export function expiryOfRow(row: Uint8Array | undefined): number {
-  return row?.[0] === formatExpiring ? readInteger(row, expiresAt) : Number.POSITIVE_INFINITY;
+  return row?.[0] === formatExpiring ? readSafeInteger(row, expiresAt) : Number.POSITIVE_INFINITY;
 }
 
 const scratch = new DataView(new ArrayBuffer(8));
 
-/** Copies through a scratch view, because creating a `DataView` for one number is much slower. */
-function readInteger(row: Uint8Array, at: number): number {
+/**
+ * Reads a big-endian double through a scratch view, because a `DataView` for one number is much slower.
+ * @throws ProtocolError
+ */
+export function readSafeInteger(row: Uint8Array, at: number): number {
   for (let i = 0; i < 8; i++) scratch.setUint8(i, row[at + i] ?? 0);
   const value = scratch.getFloat64(0);
   if (Number.isSafeInteger(value)) return value;

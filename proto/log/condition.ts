@@ -7,11 +7,14 @@ import { type FieldReader, ProtocolError } from "../codec/msgpack.ts";
  * - `latestChangeMicros`: key history must have a change of the key with this commit time, and after it
  *   nothing but an expiry (R78). Unlike a revision, it detects a new TTL, and a put that was deleted again.
  *   The compact encoding has no room for it.
+ * - `latestRevision`: the key's revision after that change. While the key has it, no put has followed, so the
+ *   version log is not read. It never changes the result, and a build of cluster version 10 ignores it.
  */
 export interface Condition {
   readonly match?: "any" | readonly number[];
   readonly noneMatch?: "any" | readonly number[];
   readonly latestChangeMicros?: number;
+  readonly latestRevision?: number;
 }
 
 /** Maximum number of revisions in one list. */
@@ -20,9 +23,10 @@ export const conditionRevisionsMax = 256;
 /** Encodes a condition as a MessagePack field; null if there is none. */
 export function conditionField(condition: Condition | undefined): unknown {
   if (condition === undefined) return null;
-  const { match = null, noneMatch = null, latestChangeMicros } = condition;
-  // No release accepts a number in this list, so no existing log has one.
-  return latestChangeMicros === undefined ? [match, noneMatch] : [match, noneMatch, latestChangeMicros];
+  const { match = null, noneMatch = null, latestChangeMicros, latestRevision } = condition;
+  if (latestChangeMicros === undefined) return [match, noneMatch];
+  // No release before cluster version 6 accepts a number in this list, so no log of theirs has one.
+  return [match, noneMatch, latestChangeMicros, ...(latestRevision === undefined ? [] : [latestRevision])];
 }
 
 /**
@@ -35,22 +39,27 @@ export function optionalCondition(f: FieldReader): { condition?: Condition } {
   // `if_revision` has this form, and so has every key that a restore loads.
   const only = fields.length === 2 && fields[1] === null ? readSide(fields[0]) : undefined;
   if (only !== undefined) return { condition: { match: only } };
-  const latest = fields[2];
-  const isTime = typeof latest === "number" && Number.isSafeInteger(latest) && latest >= 0;
+  const [, , latest, latestRevision] = fields;
+  const isTime = isUnsigned(latest);
   const [match, noneMatch] = (isTime ? fields.slice(0, 2) : fields).map(readSide);
   return {
     condition: {
       ...(match === undefined ? {} : { match }),
       ...(noneMatch === undefined ? {} : { noneMatch }),
       ...(isTime ? { latestChangeMicros: latest } : {}),
+      ...(isTime && isUnsigned(latestRevision) ? { latestRevision } : {}),
     },
   };
+}
+
+function isUnsigned(raw: unknown): raw is number {
+  return typeof raw === "number" && Number.isSafeInteger(raw) && raw >= 0;
 }
 
 function readSide(raw: unknown): "any" | number[] | undefined {
   if (raw == null) return undefined;
   if (raw === "any") return "any";
   const isList = Array.isArray(raw) && raw.length <= conditionRevisionsMax;
-  if (isList && raw.every((r) => Number.isSafeInteger(r) && r >= 0)) return raw;
+  if (isList && raw.every(isUnsigned)) return raw;
   throw new ProtocolError("condition: expected a short list of revisions or 'any'");
 }

@@ -141,8 +141,9 @@ function needOp(shard: ShardState, op: TxnOp, rows: NeededRows): void {
   const { isActive, sinceMicros } = shard.versions;
   if (!isActive) return;
   const { keyspace } = shard.currentDescriptor;
-  if (condition?.latestChangeMicros !== undefined)
-    isLatestChange(shard.versions.sourceOf(rows.stored, keyspace), key, condition.latestChangeMicros);
+  const { latestChangeMicros, latestRevision } = condition ?? {};
+  if (latestChangeMicros !== undefined)
+    isLatestChange(shard.versions.sourceOf(rows.stored, keyspace), key, latestChangeMicros, latestRevision);
   // Only the delete of an absent key looks for its versions.
   if (mayDelete && !isStored(rows.stored, keyspace, key))
     hasVersionBetween(rows, keyspace, key, sinceMicros, Number.POSITIVE_INFINITY);

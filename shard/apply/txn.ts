@@ -245,12 +245,12 @@ export class TxnEvaluator {
     return typeof outcome === "string" ? { kind: "rejected", reason: outcome, revision } : outcome;
   }
 
-  #isLatest(key: Uint8Array, { latestChangeMicros: micros }: Condition): boolean {
+  #isLatest(key: Uint8Array, { latestChangeMicros: micros, latestRevision }: Condition): boolean {
     if (micros === undefined) return true;
     const { versions } = this.#shard;
     // Before the window, a later change may have no version (R77).
     if (!versions.isActive || micros <= versions.sinceMicros) return false;
-    return isLatestChange(versions.sourceOf(this.#batch, this.#keyspace), key, micros);
+    return isLatestChange(versions.sourceOf(this.#batch, this.#keyspace), key, micros, latestRevision);
   }
 
   #execute(op: Exclude<TxnOp, { kind: "mark" }> | CompactOp, current: StoredValue | undefined): Outcome {

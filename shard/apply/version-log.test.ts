@@ -10,6 +10,7 @@ import {
   latin1Of,
   metaTags,
   ProtocolError,
+  revisionOfRow,
 } from "#proto";
 import { largestHistoryKey } from "../stats/largest-key.ts";
 import { splitBySize } from "../stats/split-keys.ts";
@@ -119,7 +120,7 @@ describe("the version log (R142)", () => {
       f.other.load(first);
     }
     expect(attempts).toBeGreaterThan(2);
-    expect(attempts).toBeLessThan(10);
+    expect(attempts).toBeLessThan(15);
     f.merge(f.shardOf("p"), f.shardOf("b"));
     states.push(...overwrite(f, prefixes, 2));
     f.split("k");
@@ -226,14 +227,27 @@ describe("the version log (R142)", () => {
     }
   });
 
-  it("R78: only a key's last logged put is its latest change, also in the open block", () => {
+  it.each([false, true])("R78: only a key's last change is its latest; with its revision: %s", (isKnown) => {
     const f = logging();
-    const times = Array.from({ length: 40 }, () => {
+    const changes = Array.from({ length: 41 }, () => {
       f.run("b", [putOp("b", "first of two"), putOp("k", "v")]);
-      return f.nowMicros;
+      return { micros: f.nowMicros, revision: isKnown ? revisionOfRow(f.liveRow("k")) : undefined };
     });
-    const latest = () => times.filter((micros) => isLatestChange(f.sourceOf("k"), bytes("k"), micros));
-    expect(latest()).toEqual(times.slice(-1));
+    const latest = () =>
+      changes.filter(({ micros, revision }) => isLatestChange(f.sourceOf("k"), bytes("k"), micros, revision));
+    expect(latest()).toEqual(changes.slice(-1));
+    let reads = 0;
+    const { micros, revision } = changes.at(-1)!;
+    isLatestChange(
+      f.sourceOf(
+        "k",
+        metered(f.node.engine, 0, () => reads++),
+      ),
+      bytes("k"),
+      micros,
+      revision,
+    );
+    expect(reads).toBe(isKnown ? 2 : 3);
     f.run("k", [touchOp("k")]);
     expect(latest()).toEqual([]);
   });

@@ -1,10 +1,23 @@
 import { Budget } from "./budget.ts";
 import { KeyedVersions } from "./keyed-versions.ts";
 import type { RowSource } from "./ranges.ts";
+import { storedRevision } from "./user-rows.ts";
 import { VersionReader, type VersionSource } from "./version-reader.ts";
 
-/** Whether a key has a version at a commit time, and after it none but an expiry (R78). */
-export function isLatestChange(source: VersionSource, key: Uint8Array, micros: number): boolean {
+/**
+ * Whether a key has a version at a commit time, and after it none but an expiry (R78).
+ * @param revision - the key's revision after the change at that time, if the caller knows it
+ */
+export function isLatestChange(
+  source: VersionSource,
+  key: Uint8Array,
+  micros: number,
+  revision?: number,
+): boolean {
+  const { rows, keyspace, log } = source;
+  // Only a touch keeps the revision, and its version is keyed.
+  if (revision !== undefined && !log.isEmpty && storedRevision(rows, keyspace, key) === revision)
+    return new KeyedVersions(rows, keyspace).first({ key, oldestMicros: micros + 1 }) === undefined;
   const reader = new VersionReader(source);
   let isFound = false;
   for (let oldestMicros = micros; ;) {

@@ -9,7 +9,8 @@
  * The version has the layout of a keyed one (`versions.ts`).
  * @module
  */
-import { metaTags, ProtocolError, uintAt } from "#proto";
+import { concatBytes, metaTags, noBytes, ProtocolError, uintAt } from "#proto";
+import { invariant } from "#runtime";
 import type { Range } from "#storage";
 import { savedRow } from "./past-rows.ts";
 import { encodedVersionBytes, revisionOfVersion, type Version, writeVersion } from "./versions.ts";
@@ -52,8 +53,8 @@ export class LogRecord {
   }
 }
 
-function versionAt(block: Uint8Array, recordAt: number): number {
-  return recordAt + keyAt + uintAt(block, recordAt + 2, 2);
+function versionAt(block: Uint8Array, at: number): number {
+  return at + keyAt + uintAt(block, at + 2, 2);
 }
 
 export function recordBytesOf(key: Uint8Array, version: Version): number {
@@ -101,20 +102,46 @@ export function withVersion(record: LogRecord, version: Version): LogRecord {
 
 /** @throws ProtocolError; the records are views */
 export function recordsOf(block: Uint8Array): LogRecord[] {
-  const bytes = Buffer.from(block.buffer, block.byteOffset, block.length);
   const records: LogRecord[] = [];
-  for (let at = 0; at < bytes.length;) {
-    const end = at + uintAt(bytes, at, 2);
-    if (end > bytes.length) throw new ProtocolError("block of a version log: truncated");
-    const revision = revisionOfVersion(bytes, versionAt(bytes, at), end);
-    records.push(new LogRecord(bytes.subarray(at, end), revision));
-    at = end;
-  }
+  for (let at = 0; at < block.length; at = recordEnd(block, at)) records.push(recordAt(block, at));
   return records;
+}
+
+/**
+ * The first record from a revision on. It creates no object for the others, because a read follows many.
+ * @throws ProtocolError; the record is a view
+ */
+export function firstRecordFrom(block: Uint8Array, revision: number): LogRecord | undefined {
+  for (let at = 0; at < block.length; at = recordEnd(block, at))
+    if (revisionAt(block, at) >= revision) return recordAt(block, at);
+  return undefined;
+}
+
+function recordAt(block: Uint8Array, at: number): LogRecord {
+  return new LogRecord(block.subarray(at, recordEnd(block, at)), revisionAt(block, at));
+}
+
+function revisionAt(block: Uint8Array, at: number): number {
+  return revisionOfVersion(block, versionAt(block, at), recordEnd(block, at));
+}
+
+function recordEnd(block: Uint8Array, at: number): number {
+  const end = at + uintAt(block, at, 2);
+  if (end > block.length) throw new ProtocolError("block of a version log: truncated");
+  return end;
 }
 
 export function blockOf(records: readonly LogRecord[]): Buffer {
   return Buffer.concat(records.map(({ bytes }) => bytes));
+}
+
+/** A copy of a block without one of its records, or with another in its place. */
+export function withReplaced(block: Uint8Array, revision: number, replacement?: LogRecord): Uint8Array {
+  const record = firstRecordFrom(block, revision);
+  invariant(record?.revision === revision, "only a record that was found is edited");
+  const start = record.bytes.byteOffset - block.byteOffset;
+  const rest = block.subarray(start + record.bytes.length);
+  return concatBytes(block.subarray(0, start), replacement?.bytes ?? noBytes, rest);
 }
 
 /** Groups consecutive records into full blocks. */

@@ -1,6 +1,6 @@
 /**
- * Divides a section of a version log before a split (R142). The new sections follow their source, and share one
- * `undividedRevision`, which falls as their records leave the source's blocks.
+ * Divides a section of a version log before a split (R142). The new sections follow their source, and share
+ * one `undividedRevision`, which falls as their records leave the source's blocks.
  * @module
  */
 import { compareBytes } from "#proto";
@@ -11,7 +11,7 @@ import type { Section } from "./log-section.ts";
 import type { RowBatch } from "./ranges.ts";
 
 /** The blocks that one command moves (R13). Part of the log's meaning (R11). */
-const slice = { rows: 256, bytes: 512 * 1024 };
+const slice = { rows: 128, bytes: 256 * 1024 };
 
 /** Continues the divisions among a shard's sections by one slice. */
 export function moveUndivided(batch: RowBatch, sections: readonly Section[]): void {

@@ -1,7 +1,7 @@
 import { equalBytes } from "#proto";
 import { invariant, partitionPoint } from "#runtime";
 import { Budget } from "./budget.ts";
-import { type LogRecord, recordsOf } from "./log-blocks.ts";
+import { firstRecordFrom, type LogRecord, recordsOf, withReplaced } from "./log-blocks.ts";
 import type { Section } from "./log-section.ts";
 import { timeOfSaved } from "./past-rows.ts";
 import type { RowSource } from "./ranges.ts";
@@ -17,7 +17,7 @@ interface LoadedBlock {
   readonly row: Uint8Array | undefined;
   firstRevision: number;
   readonly lastRevision: number;
-  readonly records: LogRecord[];
+  bytes: Uint8Array;
   isEdited: boolean;
 }
 
@@ -26,7 +26,7 @@ interface LoadedBlock {
  * keys that are written together are usually read together. Nothing else may change the log meanwhile.
  */
 export class LogReader {
-  /** The blocks that were read from the source. A caller charges each as a seek. */
+  /** The blocks that were requested from the source. Those that miss count, or a fetch would be unbounded. */
   seeks = 0;
   readonly #source: RowSource;
   readonly #log: VersionLog;
@@ -43,9 +43,10 @@ export class LogReader {
    * @throws ProtocolError
    */
   find(key: Uint8Array, revision: number): LogRecord | undefined {
-    const record = this.#blockOf(key, revision)?.records.find((each) => each.revision === revision);
+    const block = this.#blockOf(key, revision);
+    const record = block && firstRecordFrom(block.bytes, revision);
     // A row that precedes the window may share its revision with a put in another shard, merged since.
-    return record !== undefined && equalBytes(record.key, key) ? record : undefined;
+    return record?.revision === revision && equalBytes(record.key, key) ? record : undefined;
   }
 
   mayHaveRecordsFrom(revision: number): boolean {
@@ -67,23 +68,24 @@ export class LogReader {
       if (budget.isSpent) return undefined;
       blocks.push([section]);
     }
-    const records = blocks.flatMap(([section, row, value]) => this.#add(section, row, value).records);
+    const records = blocks.flatMap(([section, row, value]) =>
+      recordsOf(this.#add(section, row, value).bytes),
+    );
     return records.filter((record) => record.revision >= revision);
   }
 
   /** Removes a record that `find` has returned, or puts another in its place. `write` stores the change. */
   replace(record: LogRecord, replacement?: LogRecord): void {
     const block = this.#blockOf(record.key, record.revision);
-    const at = block?.records.indexOf(record) ?? -1;
-    invariant(block !== undefined && at >= 0, "a record is edited once, by the reader that found it");
-    block.records.splice(at, 1, ...(replacement === undefined ? [] : [replacement]));
+    invariant(block !== undefined, "only a record that was found is edited");
+    block.bytes = withReplaced(block.bytes, record.revision, replacement);
     block.isEdited = true;
   }
 
   /** Writes each edited block once. */
   write(tx: RowWriter): void {
     for (const [section, blocks] of this.#loaded)
-      for (const { row, records, isEdited } of blocks) if (isEdited) section.rewrite(tx, row, records);
+      for (const { row, bytes, isEdited } of blocks) if (isEdited) section.rewrite(tx, row, bytes);
     this.#loaded.clear();
   }
 
@@ -93,8 +95,8 @@ export class LogReader {
     const blocks = this.#blocksOf(section);
     const known = blocks[partitionPoint(blocks, ({ lastRevision }) => lastRevision < revision)];
     if (known !== undefined && known.firstRevision <= revision) return known;
-    const [row, value] = this.#source.scan(section.blocks(revision), { limit: 1 }).rows;
     this.seeks += 1;
+    const [row, value] = this.#source.scan(section.blocks(revision), { limit: 1 }).rows;
     const block = this.#add(section, row, value);
     block.firstRevision = Math.min(block.firstRevision, revision);
     return block;
@@ -107,9 +109,9 @@ export class LogReader {
     const at = partitionPoint(blocks, (block) => block.lastRevision < lastRevision);
     const known = blocks[at];
     if (known?.lastRevision === lastRevision) return known;
-    const records = value === undefined ? section.openRecords() : recordsOf(value);
-    const firstRevision = records[0]?.revision ?? lastRevision;
-    const block = { row, firstRevision, lastRevision, records, isEdited: false };
+    const bytes = value ?? section.copyOpenBlock();
+    const firstRevision = firstRecordFrom(bytes, 0)?.revision ?? lastRevision;
+    const block = { row, firstRevision, lastRevision, bytes, isEdited: false };
     blocks.splice(at, 0, block);
     return block;
   }

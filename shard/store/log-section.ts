@@ -22,8 +22,8 @@ const noBuffer: Buffer = Buffer.alloc(0);
 
 /**
  * One sequence of blocks in a version log. It has the logged versions of the keys from its start up to the
- * start of the shard's next section. Its newest records form the open block, which is stored in the section's own
- * row: `tag | keyspace | escaped start`. Blocks close by their size alone, so replicas are equal (R38).
+ * start of the shard's next section. Its newest records form the open block, which is stored in the section's
+ * own row: `tag | keyspace | escaped start`. Blocks close by their size alone, so replicas are equal (R38).
  */
 export class Section {
   readonly keyspace: number;
@@ -75,9 +75,12 @@ export class Section {
     return this.#openBytes;
   }
 
-  /** The records of the open block, which are copies. */
+  copyOpenBlock(): Uint8Array {
+    return Buffer.from(this.#openBlock);
+  }
+
   openRecords(): LogRecord[] {
-    return recordsOf(Buffer.from(this.#openBlock));
+    return recordsOf(this.copyOpenBlock());
   }
 
   /** The closed blocks whose keys have a revision from `first` to `last`. */
@@ -106,7 +109,7 @@ export class Section {
 
   closeBlock(tx: RowWriter): void {
     if (this.#openBytes === 0) return;
-    this.#putLastBlock(tx, Buffer.from(this.#openBlock));
+    this.#putLastBlock(tx, this.copyOpenBlock());
     this.#openBytes = 0;
     this.#isDirty = true;
   }
@@ -126,10 +129,10 @@ export class Section {
    * Replaces the records of a block.
    * @param row - undefined for the open block
    */
-  rewrite(tx: RowWriter, row: Uint8Array | undefined, records: readonly LogRecord[]): void {
-    if (row === undefined) this.#setOpenBlock(blockOf(records));
-    else if (records.length === 0) tx.delete("meta", row);
-    else tx.put("meta", row, blockOf(records));
+  rewrite(tx: RowWriter, row: Uint8Array | undefined, block: Uint8Array): void {
+    if (row === undefined) this.#setOpenBlock(block);
+    else if (block.length === 0) tx.delete("meta", row);
+    else tx.put("meta", row, block);
   }
 
   /**
@@ -149,7 +152,7 @@ export class Section {
     const [row, value] = batch.scan(this.blocks(revision + 1), { limit: 1 }).rows;
     const records = value === undefined ? this.openRecords() : recordsOf(value);
     const kept = records.filter((record) => record.revision > revision);
-    if (kept.length < records.length) this.rewrite(batch, row, kept);
+    if (kept.length < records.length) this.rewrite(batch, row, blockOf(kept));
     // A purge may have removed all later records of this block, and not those of the next.
     const bound = row === undefined ? this.lastRevision : timeOfSaved(row);
     this.oldestRevision = kept[0]?.revision ?? bound;

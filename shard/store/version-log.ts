@@ -12,8 +12,8 @@ import type { Version } from "./versions.ts";
 
 /**
  * The version log of a shard: the versions of most puts, in blocks by time (ADR 129, R142). A version is
- * found by the revision of the row that its put wrote. The log has one section, and more after merges and before
- * a split, because a section's rows belong to the shard that holds its start.
+ * found by the revision of the row that its put wrote. The log has one section, and more after merges and
+ * before a split, because a section's rows belong to the shard that holds its start.
  */
 export class VersionLog {
   /** Ascending by start. The keys before the first have no logged versions. */
@@ -95,8 +95,8 @@ export class VersionLog {
   }
 
   /**
-   * Starts a section at each boundary, unless a division is in progress, and moves one slice of records to their
-   * sections (R13). New records go to those at once, so the division ends under any load.
+   * Starts a section at each boundary, unless a division is in progress, and moves one slice of records to
+   * their sections (R13). New records go to those at once, so the division ends under any load.
    */
   divide(batch: RowBatch, shard: KeyRange, boundaries: readonly Uint8Array[]): void {
     if (!this.isDividing)

@@ -31,13 +31,18 @@ import { budgetOf } from "./version-sweep.ts";
 import { versionRow } from "./versions.ts";
 
 const slices = 4;
-/** A loaded block of the log is also written again, so one command takes at most 256 (R13). */
-const blockCostBytes = 16 * 1024;
+/** A loaded block of the log is also written again, so a slice takes at most 128 (R13). */
+const blockCostBytes = 8 * 1024;
+
+/** The budget of one command. With a log it is one slice, which would rarely use more of a page of rows. */
+function versionsBudget({ log }: VersionSource): Budget {
+  return budgetOf(log.isEmpty ? slices : 1);
+}
 
 /** One command's access to the versions of a shard. */
 interface Purging {
   readonly batch: RowBatch;
-  readonly keyspace: number;
+  readonly source: VersionSource;
   readonly reader: VersionReader;
 }
 
@@ -55,10 +60,10 @@ export function purgeVersions(
   live: LiveRows,
   isBounded: boolean,
 ): Uint8Array | undefined {
-  const budget = budgetOf(slices);
+  const budget = versionsBudget(source);
   const { span, untilMicros } = purge;
   const reader = new VersionReader(source, blockCostBytes);
-  const purging = { batch, keyspace: source.keyspace, reader };
+  const purging = { batch, source, reader };
   const rest = walkSelection(source, purge, budget, {
     visit: (keys) =>
       untilMicros !== undefined && equalBytes(keys.start, span.start)
@@ -137,11 +142,11 @@ function purgeKeys(
   budget: Budget,
   isBounded: boolean,
 ): Uint8Array | undefined {
-  const { batch, keyspace, reader } = purging;
+  const { batch, source, reader } = purging;
   let hasPurged = false;
   const rest = reader.walkKeys(keys, budget, (key, versions) => {
     // Nearly all purged keys are deleted, and in a large range the lookup of each would read the disk.
-    const row = live.mayExist(key) ? batch.get("data", dataKey(keyspace, key)) : undefined;
+    const row = live.mayExist(key) ? batch.get("data", dataKey(source.keyspace, key)) : undefined;
     purgeNewest(batch, versions.reverse(), row !== undefined);
     if (isBounded) budget.spendBytes(row?.length ?? 0);
     hasPurged = true;
@@ -155,17 +160,17 @@ function purgeKeys(
  * @returns the key at which to continue
  */
 function purgeLongChain(
-  { batch, keyspace, reader }: Purging,
+  { batch, source, reader }: Purging,
   key: Uint8Array,
   untilMicros?: number,
 ): Uint8Array {
   const next = untilMicros === undefined ? undefined : reader.next(key, untilMicros);
   const chain = { key, newestMicros: next?.micros ?? Number.POSITIVE_INFINITY, isNewestFirst: true };
-  const { versions, isCut } = reader.ofChain(chain, budgetOf(slices));
+  const { versions, isCut } = reader.ofChain(chain, versionsBudget(source));
   const kind = next?.decode().kind;
   const exists =
     kind === undefined
-      ? batch.get("data", dataKey(keyspace, key)) !== undefined
+      ? batch.get("data", dataKey(source.keyspace, key)) !== undefined
       : kind === "put" || kind === "touch";
   purgeNewest(batch, versions, exists);
   return isCut ? key : keyAfter(key);

@@ -10,7 +10,7 @@ import { compareBytes, dataKey, equalBytes, type KeyBounds, keyAfter, noBytes, r
 import { type Rows, readEach, type ScanOptions } from "#storage";
 import type { Budget } from "./budget.ts";
 import { type Chain, KeyedVersions } from "./keyed-versions.ts";
-import { blockBytesMax } from "./log-blocks.ts";
+import { blockBytesMax, type LogRecord } from "./log-blocks.ts";
 import { type Head, LogHeads } from "./log-heads.ts";
 import { LogReader } from "./log-reader.ts";
 import { versionsRange } from "./owned-rows.ts";
@@ -200,18 +200,26 @@ export class VersionReader {
   /** The logged versions after a commit time, newest first, from that of a revision backwards. */
   #run(key: Uint8Array, newestRevision: number, afterMicros: number, budget?: Budget): LoggedVersion[] {
     const versions: LoggedVersion[] = [];
-    const seeksBefore = this.#log.seeks;
     // No revision is below the commit time of its change (R75).
     for (let revision = newestRevision; revision > afterMicros;) {
-      const record = this.#log.find(key, revision);
+      const record = this.#find(key, revision, budget);
       if (record === undefined || record.micros <= afterMicros) break;
       const version = new LoggedVersion(key, record, this.#log);
       versions.push(version);
       budget?.spendRow(0);
       revision = revisionOfRow(version.decode().previous);
     }
-    budget?.spendBytes((this.#log.seeks - seeksBefore) * this.#blockCostBytes);
     return versions;
+  }
+
+  #find(key: Uint8Array, revision: number, budget: Budget | undefined): LogRecord | undefined {
+    const seeksBefore = this.#log.seeks;
+    try {
+      return this.#log.find(key, revision);
+    } finally {
+      // A block that misses is charged too, so an attempt fetches no more than its repetition can use (R101).
+      budget?.spendBytes((this.#log.seeks - seeksBefore) * this.#blockCostBytes);
+    }
   }
 }
 

@@ -17,6 +17,7 @@ import {
   type Extent,
   metaTags,
   ProtocolError,
+  readSafeInteger,
   type VersionKind,
   versionKinds,
 } from "#proto";
@@ -135,9 +136,9 @@ export function writeVersion(to: Buffer, start: number, version: Version): void 
  * Reads only the revision of the version from `start` to `end`.
  * @throws ProtocolError
  */
-export function revisionOfVersion(bytes: Buffer, start: number, end: number): number {
+export function revisionOfVersion(bytes: Uint8Array, start: number, end: number): number {
   if (start + authorAt > end) throw new ProtocolError("version row: too short");
-  return bytes.readDoubleBE(start + revisionAt);
+  return readSafeInteger(bytes, start + revisionAt);
 }
 
 /** @throws ProtocolError; `previous` is a view */

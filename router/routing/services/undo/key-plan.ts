@@ -336,7 +336,8 @@ export class KeyChanges {
     if (isDone) return revert(before === target ? "unchanged" : "expired");
     if (target?.lease !== undefined && !isLive(target.lease))
       return this.#current === undefined ? revert("lease") : skip("lease");
-    const condition = { latestChangeMicros: run.lastMicros };
+    const revision = this.#current && { latestRevision: this.#current.revision };
+    const condition = { latestChangeMicros: run.lastMicros, ...revision };
     if (target === undefined) return revert("deleted", { kind: "delete", key, condition });
     const { value, contentType, expiresMs, lease, outlivesLease } = target;
     const lifetime = expiresMs === undefined ? undefined : ({ kind: "until", ms: expiresMs } as const);
