@@ -18,6 +18,7 @@ import {
   packetBytesMax,
   writeHeader,
   writeMessage,
+  writeMessageHeader,
 } from "./packet.ts";
 import { Reassembly } from "./reassembly.ts";
 import type { TransportStats } from "./stats.ts";
@@ -188,29 +189,33 @@ export class Link {
     bytes: number,
     capacityBytes: number,
   ): void {
-    const fitsOnePacket = bytes <= capacityBytes;
-    const packet = Buffer.allocUnsafe(bytes + (fitsOnePacket ? headerBytes(this.#prefix, false) : 0));
-    let at = fitsOnePacket ? this.#writeHeader(packet, 0) : 0;
+    this.#context.stats.messagesSent += end - first;
+    // Only a message that is alone can exceed a packet.
+    if (bytes > capacityBytes)
+      return this.#sendFragments(channels[first] as Channel, bodies[first] as Uint8Array);
+    const packet = Buffer.allocUnsafe(bytes + headerBytes(this.#prefix, false));
+    let at = this.#writeHeader(packet, 0);
     for (let i = first; i < end; i++) {
       const body = bodies[i];
       const channel = channels[i];
       if (body !== undefined && channel !== undefined) at = writeMessage(packet, at, channel, body);
     }
-    this.#context.stats.messagesSent += end - first;
-    if (fitsOnePacket) this.#publish(packet, true);
-    else this.#sendFragments(packet);
+    this.#publish(packet, true);
   }
 
-  #sendFragments(body: Buffer): void {
+  /** Copies each piece of a message straight from its body. The first piece begins with its header. */
+  #sendFragments(channel: Channel, body: Uint8Array): void {
     const header = headerBytes(this.#prefix, true);
     const step = this.#packetBytesMax - header;
-    const count = Math.ceil(body.length / step);
+    const total = messageHeaderBytes + body.length;
+    const count = Math.ceil(total / step);
     const packet = this.#fragmentedPackets++ >>> 0;
     for (let index = 0; index < count; index++) {
-      const piece = body.subarray(index * step, (index + 1) * step);
-      const bytes = Buffer.allocUnsafe(header + piece.length);
-      const start = this.#writeHeader(bytes, 0, { packet, index, count, step, total: body.length });
-      bytes.set(piece, start);
+      const [from, to] = [index * step, Math.min((index + 1) * step, total)];
+      const bytes = Buffer.allocUnsafe(header + to - from);
+      let at = this.#writeHeader(bytes, 0, { packet, index, count, step, total });
+      if (index === 0) at = writeMessageHeader(bytes, at, channel, body.length);
+      bytes.set(body.subarray(Math.max(0, from - messageHeaderBytes), to - messageHeaderBytes), at);
       this.#context.stats.fragmentsSent++;
       this.#publish(bytes, true);
     }

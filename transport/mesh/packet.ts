@@ -159,10 +159,16 @@ export function writeFragment(target: Buffer, start: number, fragment: Fragment)
 
 /** Writes one message and returns the offset of the next. */
 export function writeMessage(target: Buffer, at: number, channel: Channel, body: Uint8Array): number {
+  const bodyAt = writeMessageHeader(target, at, channel, body.length);
+  target.set(body, bodyAt);
+  return bodyAt + body.length;
+}
+
+/** @returns the offset of the body */
+export function writeMessageHeader(target: Buffer, at: number, channel: Channel, bodyBytes: number): number {
   target[at] = channelCodes[channel];
-  target.writeUInt32LE(body.length, at + 1);
-  target.set(body, at + messageHeaderBytes);
-  return at + messageHeaderBytes + body.length;
+  target.writeUInt32LE(bodyBytes, at + 1);
+  return at + messageHeaderBytes;
 }
 
 /** Parses and validates the headers of packets addressed to one node of one cluster. */

@@ -93,6 +93,7 @@ function cases(name: string, open: () => Promise<{ engine: Engine; close: () => 
     it("serves terms and entries across the cached, stored and compacted ranges", () => {
       write(engine, (batch) => log.append(batch, run(11, 30, 5, 60_000)));
       apply(engine, log, 30);
+      log.release(20);
       write(engine, (batch) => log.compact(batch, 15, 1000));
       expect(log.term(14)).toBeUndefined();
       expect(log.term(15)).toBe(5);
@@ -118,6 +119,18 @@ function cases(name: string, open: () => Promise<{ engine: Engine; close: () => 
       expect(log.entries(20, 26, 1e9)).toHaveLength(6);
       expect(reads).toHaveBeenCalledOnce();
       expect(shape(reopened())).toEqual(shape(log));
+    });
+
+    it("keeps large entries in memory until they are applied, up to a limit", () => {
+      const reads = vi.spyOn(engine, "scan");
+      const append = (index: number) =>
+        write(engine, (batch) => log.append(batch, [entry(index, 5, 2 ** 20)]));
+      for (let index = 11; index <= 14; index++) append(index);
+      expect(log.entries(11, 15, 1e9)).toHaveLength(4);
+      expect(reads).not.toHaveBeenCalled();
+      for (let index = 15; index <= 20; index++) append(index);
+      expect(log.entries(11, 12, 1e9)).toHaveLength(1);
+      expect(reads).toHaveBeenCalledOnce();
     });
 
     it("returns as many entries as fit, and at least one", () => {

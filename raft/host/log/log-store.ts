@@ -33,6 +33,8 @@ const nothing: Truncated = { index: 0, term: 0 };
 
 /** Size of the entry cache that serves lagging followers. Older entries are read from the engine. */
 const cacheBytesMax = 512 * 1024;
+/** Up to this size, the cache keeps the entries that await their apply, which would read them back. */
+const unappliedCacheBytesMax = 8 * 1024 * 1024;
 
 /**
  * One group's log and hard state, stored in the `raft` family. Changes go into the caller's batch, so the
@@ -255,7 +257,9 @@ export class LogStore implements LogReader {
 
   /** Drops the older half at once, which amortises the cost of shifting the array. */
   #trimCache(): void {
-    this.#keepCacheFrom(this.#cacheFirst() + (this.#cache.length >> 1));
+    const middle = this.#cacheFirst() + (this.#cache.length >> 1);
+    const keepsUnapplied = this.#cacheBytes <= unappliedCacheBytesMax;
+    this.#keepCacheFrom(keepsUnapplied ? Math.min(middle, this.#applied.index + 1) : middle);
   }
 
   #keepCacheFrom(index: number): void {
