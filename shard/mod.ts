@@ -14,6 +14,7 @@ export { ShardService } from "./service/service.ts";
 export type { ShardSettings } from "./service/writes/write-handler.ts";
 export { type ReplicaWork, routerUs } from "./stats/work.ts";
 export { KeyOrder, keyOrderBytes } from "./store/key-order.ts";
+export { dropForeignVersions } from "./store/log-narrowing.ts";
 export { dataRange, keyedRanges } from "./store/owned-rows.ts";
 export { initialRows, loadDescriptor, putDescriptor, routerSessionsRange } from "./store/state-rows.ts";
 export { allVersionBytes } from "./store/stored-sizes.ts";

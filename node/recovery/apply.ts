@@ -2,6 +2,7 @@ import { recoverPlacement, withoutOutdatedCommands } from "#placement";
 import {
   encodeMergeStep,
   encodeNoop,
+  equalBytes,
   firstLogIndex,
   firstLogTerm,
   placementGroup,
@@ -16,15 +17,21 @@ import {
   writeInitialReplica,
 } from "#raft/host";
 import { plural } from "#runtime";
-import { encodeEntry, initialRows, keyedRanges, putDescriptor } from "#shard";
+import {
+  dropForeignVersions,
+  encodeEntry,
+  initialRows,
+  keyedRanges,
+  loadDescriptor,
+  putDescriptor,
+} from "#shard";
 import type { Batch, Engine } from "#storage";
 import { putIdentity, readIdentity } from "../identity/identity.ts";
 import { nameOf, type Recovery, type ShardPlan } from "./plan.ts";
 
 /**
- * Applies this node's part of the plan atomically, in one synced batch. Every other surviving node must apply
- * its part too. No replica is deleted: those that the plan does not use become orphans, which placement
- * tracks.
+ * Applies this node's part of the plan atomically, and syncs it. Every other surviving node must apply its
+ * part too. No replica is deleted: those that the plan does not use become orphans, which placement tracks.
  */
 export function applyRecovery(
   engine: Engine,
@@ -56,7 +63,19 @@ export function applyRecovery(
     forceSoleVoter(engine, batch, own, entries, withoutOutdatedCommands);
   }
   demoteUnused(engine, batch, recovery);
-  engine.write(batch, { sync: true }, done);
+  const narrowed = shards.filter((shard) => shard.node === identity.nodeId && isNarrowed(engine, shard));
+  engine.write(batch, { sync: false }, (error) => {
+    if (error !== undefined) return done(error);
+    // This follows the plan's batch, because a shard that keeps its range needs all its versions.
+    for (const { descriptor } of narrowed) dropForeignVersions(engine, descriptor);
+    engine.write(engine.batch(), { sync: true }, done);
+  });
+}
+
+/** Whether the plan gives some of the replica's keys to a child of a split that it has missed. */
+function isNarrowed(engine: Engine, { id, fate, descriptor }: ShardPlan): boolean {
+  const stored = fate === "alone" ? loadDescriptor(engine, id) : undefined;
+  return stored !== undefined && !equalBytes(stored.end, descriptor.end);
 }
 
 /** Takes the vote from this node's replicas of the groups that continue from another node's replica. */

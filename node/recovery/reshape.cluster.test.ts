@@ -95,3 +95,31 @@ it("R43, R93: a shard that is recreated empty inherits no list of splits", () =>
   expect(plan.shards.map(({ fate }) => fate)).toContain("empty");
   expect(fates).toEqual(["whole"]);
 });
+
+it("R142: a shard that a recovery narrows keeps no logged version of the keys that it loses", () => {
+  const c = new Cluster(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition: "range" });
+  c.admin("keyspaces.patch", { name: "default", history_ms: 3_600_000 });
+  for (let i = 0; i < 100; i++) for (const key of ["kept-key", "lost-key"]) c.put(key);
+  c.until("all replicas are caught up", () => c.isCaughtUp);
+  for (const name of [...c.nodes.keys()]) c.stop(name);
+  const range = {
+    family: "meta",
+    start: Uint8Array.of(metaTags.shardVersionBlocks),
+    end: Uint8Array.of(metaTags.shardVersionSections + 1),
+  } as const;
+  const counts = (): number[] => {
+    const text = Buffer.concat(c.on("n1", (engine) => engine.scan(range, { limit: 100 })).rows).toString(
+      "latin1",
+    );
+    return ["kept-key", "lost-key"].map((key) => text.split(key).length - 1);
+  };
+  const [kept, lost] = counts();
+  expect(lost).toBeGreaterThan(50);
+  const plan = c.plan("n1");
+  const shards = plan.shards.map((shard) => ({
+    ...shard,
+    descriptor: { ...shard.descriptor, end: Buffer.from("l") },
+  }));
+  c.recover({ ...plan, shards }, "n1");
+  expect(counts()).toEqual([kept, 0]);
+});

@@ -48,6 +48,7 @@ import { WritePauses } from "./cuts/write-pauses.ts";
 import { ChangeLogCleaner } from "./maintenance/change-log-cleaner.ts";
 import { CutCleaner } from "./maintenance/cut-cleaner.ts";
 import { LapsedChunks } from "./maintenance/lapsed-chunks.ts";
+import { LogDivider } from "./maintenance/log-divider.ts";
 import type { MaintenanceContext } from "./maintenance/maintenance-queue.ts";
 import { VersionKeeper } from "./maintenance/version-keeper.ts";
 import { ChangesHandler } from "./reads/changes-handler.ts";
@@ -113,6 +114,7 @@ export class ShardService implements StateMachineFactory {
   readonly #changeLogCleaner: ChangeLogCleaner;
   readonly #cutCleaner: CutCleaner;
   readonly #versionKeeper: VersionKeeper;
+  readonly #logDivider: LogDivider;
   #settings: ShardSettings;
   #proposer: Proposer | undefined;
   #diskGuard: DiskGuard | undefined;
@@ -153,7 +155,10 @@ export class ShardService implements StateMachineFactory {
       changesReady: (group) => this.#changes?.changesReady(group),
       locksChanged: (machine) => this.locking.changed(machine),
       cutsRemain: (group) => this.#cutCleaner.watch(group),
-      versionsChanged: (group) => this.#versionKeeper.check(group),
+      versionsChanged: (group) => {
+        this.#versionKeeper.check(group);
+        this.#logDivider.check(group);
+      },
       onScrubMark: options.onScrubMark,
     };
     const { steppedMs = () => 0 } = options;
@@ -167,6 +172,7 @@ export class ShardService implements StateMachineFactory {
     };
     this.#changeLogCleaner = new ChangeLogCleaner(maintenance);
     this.#cutCleaner = new CutCleaner(maintenance, options.origin);
+    this.#logDivider = new LogDivider(maintenance);
     this.#versionKeeper = new VersionKeeper(maintenance, steppedMs);
     this.#versionKeeper.setKeepBytes(this.#settings.historyKeepBytes);
     this.locking = new Locking(
@@ -255,6 +261,7 @@ export class ShardService implements StateMachineFactory {
     this.#changeLogCleaner.close();
     this.#cutCleaner.close();
     this.#versionKeeper.close();
+    this.#logDivider.close();
     this.#shards.endedLeases.close();
     this.locking.settler.close();
     this.#changes?.close();
@@ -375,8 +382,7 @@ export class ShardService implements StateMachineFactory {
 
   /**
    * Splits a shard that this node leads. A retry after `unknown` is safe, because a split changes the epoch
-   * that it expects (R6). A large version log is first divided in the background (R142): the split is
-   * rejected meanwhile, and placement repeats its order.
+   * that it expects (R6). The shard's version log is divided first (R142).
    */
   split(group: GroupId, request: SplitCommand, done: (outcome: SplitOutcome) => void): void {
     const proposal = splitProposal(request);
@@ -385,9 +391,11 @@ export class ShardService implements StateMachineFactory {
     if (shard === undefined || isDivided() || proposal.resultIfVoid?.(shard) !== undefined)
       return this.#proposeDrained(group, proposal, done);
     this.#propose(group, plainProposal(encodeDivideVersions(request.boundaries)), (outcome) => {
-      if (!("clockMicros" in outcome)) done(outcome);
-      else if (isDivided()) this.#proposeDrained(group, proposal, done);
-      else done({ kind: "refused", reason: dividingReason });
+      if (!("clockMicros" in outcome)) return done(outcome);
+      this.#logDivider.afterDivision(group, (isInTime) => {
+        if (isInTime && isDivided()) this.#proposeDrained(group, proposal, done);
+        else done({ kind: "refused", reason: dividingReason });
+      });
     });
   }
 

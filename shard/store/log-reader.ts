@@ -82,11 +82,19 @@ export class LogReader {
     block.isEdited = true;
   }
 
-  /** Writes each edited block once. */
-  write(tx: RowWriter): void {
+  /**
+   * Writes each edited block once.
+   * @returns their bytes
+   */
+  write(tx: RowWriter): number {
+    let writtenBytes = 0;
     for (const [section, blocks] of this.#loaded)
-      for (const { row, bytes, isEdited } of blocks) if (isEdited) section.rewrite(tx, row, bytes);
+      for (const { row, bytes } of blocks.filter(({ isEdited }) => isEdited)) {
+        section.rewrite(tx, row, bytes);
+        writtenBytes += bytes.length;
+      }
     this.#loaded.clear();
+    return writtenBytes;
   }
 
   #blockOf(key: Uint8Array, revision: number): LoadedBlock | undefined {

@@ -78,9 +78,14 @@ export function purgeVersions(
 /**
  * Makes the latest versions of some keys keyed. The delete before a purge saves no version, and only the
  * deleted row names its key's last run (R142).
- * @returns the commit time of the oldest version that has moved; infinite if none has
+ * @returns the commit time of the oldest version that has moved, infinite if none has; and the bytes of the
+ *   blocks that were rewritten
  */
-export function unlogLatest(tx: RowWriter, source: VersionSource, stored: readonly StoredRow[]): number {
+export function unlogLatest(
+  tx: RowWriter,
+  source: VersionSource,
+  stored: readonly StoredRow[],
+): { readonly oldestMicros: number; readonly rewrittenBytes: number } {
   const reader = new LogReader(source.rows, source.log);
   let oldestMicros = Number.POSITIVE_INFINITY;
   readEach(stored, ({ key, row }) => {
@@ -90,8 +95,7 @@ export function unlogLatest(tx: RowWriter, source: VersionSource, stored: readon
     reader.replace(record);
     oldestMicros = Math.min(oldestMicros, record.micros);
   });
-  reader.write(tx);
-  return oldestMicros;
+  return { oldestMicros, rewrittenBytes: reader.write(tx) };
 }
 
 /** What a bounded number of the live rows of a purge show (R13). */

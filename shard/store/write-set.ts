@@ -97,8 +97,10 @@ export interface WriteTarget {
     count(micros: number, bytes: number): void;
     extentOf(keys: readonly Uint8Array[]): Extent;
     save(batch: OverlayBatch, change: SavedChange): void;
-    beforePurgeDelete(batch: OverlayBatch, keyspace: number, stored: readonly StoredRow[]): void;
+    beforePurgeDelete(batch: OverlayBatch, keyspace: number, stored: readonly StoredRow[]): number;
   };
+  /** The entry's budget of stored values (R115). */
+  readonly budget: { charge(bytes: number): void };
   readonly ttls: TtlObserver | undefined;
 }
 
@@ -189,9 +191,7 @@ export class WriteSet {
     const last = stored.at(-1)?.key;
     if (first === undefined || last === undefined) return;
     const isUnmarked = !hasEntryBetween(this.#batch, this.#keyspace, first, last);
-    const { versions } = this.#shard;
-    if (this.#origin.isPurge === true && versions.isActive)
-      versions.beforePurgeDelete(this.#batch, this.#keyspace, stored);
+    if (this.#origin.isPurge === true && this.#shard.versions.isActive) this.#beforePurgeDelete(stored);
     for (const { key, row } of stored) {
       this.#stage({ kind: "delete", key, revision: this.nextRevision(), isStored: true, isUnmarked, row });
       this.commit();
@@ -306,11 +306,15 @@ export class WriteSet {
   }
 
   /** `deleteStored` has reported its rows together, so that each block of the log is written once. */
-  #beforePurgeDelete(change: StagedChange, dataRow: Uint8Array): void {
+  #beforePurgedChange(change: StagedChange, dataRow: Uint8Array): void {
     if (change.kind === "delete" && change.row !== undefined) return;
     const row = this.#batch.get("data", dataRow);
-    if (row !== undefined)
-      this.#shard.versions.beforePurgeDelete(this.#batch, this.#keyspace, [{ key: change.key, row }]);
+    if (row !== undefined) this.#beforePurgeDelete([{ key: change.key, row }]);
+  }
+
+  #beforePurgeDelete(stored: readonly StoredRow[]): void {
+    const { versions, budget } = this.#shard;
+    budget.charge(versions.beforePurgeDelete(this.#batch, this.#keyspace, stored));
   }
 
   /** The value of a change that may only renew its key: a touch, or a put with a TTL or a lease. */
@@ -383,7 +387,7 @@ export class WriteSet {
     const row = dataKey(this.#keyspace, key);
     // Without a saved row, earlier times find the key absent, as they will after its purge (R120).
     const isPurged = this.#origin.isPurge === true && change.kind !== "put" && change.kind !== "encodedPut";
-    if (saved !== undefined && isPurged) this.#beforePurgeDelete(change, row);
+    if (saved !== undefined && isPurged) this.#beforePurgedChange(change, row);
     else if (saved !== undefined) this.#saveVersion(change, row, saved);
     if (change.kind === "absentDelete") return;
     const { cuts } = this.#shard;

@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import {
   dataKey,
+  encodeHistoryLimits,
   type GroupId,
   groupRow,
   metaTags,
@@ -161,6 +162,21 @@ describe("a split on three nodes", () => {
       current: [{ id: 1 }, { id: 2 }],
     });
     fixture.cluster.run(500);
+    fixture.expectAgreement();
+  });
+
+  it("R142: follows the division of a large version log, without another order", () => {
+    const fixture = new SplitFixture();
+    const { cluster } = fixture;
+    const limits = { serial: 1, keepMs: 3_600_000, keepBytes: 2 ** 30, partition: "range" } as const;
+    cluster.wait("the limits", (done) =>
+      cluster.node(1).host.propose(parent, encodeHistoryLimits(limits), done),
+    );
+    for (let i = 0; i < 200; i++) fixture.put(parent, i % 2 === 0 ? "a" : "n", "v".repeat(6_000));
+    const appliedBefore = cluster.node(1).host.view(parent)!.applied;
+    expect(fixture.split().kind).toBe("split");
+    expect(cluster.node(1).host.view(parent)!.applied - appliedBefore).toBeGreaterThan(4);
+    cluster.run(500);
     fixture.expectAgreement();
   });
 

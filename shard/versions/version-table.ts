@@ -218,13 +218,17 @@ export class VersionTable {
     this.count(micros, saveVersion(batch, shard.keyspace, key, micros, version));
   }
 
-  /** Precedes the deletion of rows without a version, which leaves nothing to name their versions (R142). */
-  beforePurgeDelete(batch: OverlayBatch, keyspace: number, stored: readonly StoredRow[]): void {
-    const oldestMicros = unlogLatest(batch, this.sourceOf(batch, keyspace), stored);
-    if (oldestMicros === never) return;
+  /**
+   * Precedes the deletion of rows without a version, which leaves nothing to name their versions (R142).
+   * @returns the bytes that it has rewritten
+   */
+  beforePurgeDelete(batch: OverlayBatch, keyspace: number, stored: readonly StoredRow[]): number {
+    const { oldestMicros, rewrittenBytes } = unlogLatest(batch, this.sourceOf(batch, keyspace), stored);
+    if (oldestMicros === never) return 0;
     this.#oldestMicros = Math.min(this.#oldestMicros, oldestMicros);
     this.noteRemoval();
     this.#changed();
+    return rewrittenBytes;
   }
 
   sourceOf(rows: RowSource, keyspace: number): VersionSource {

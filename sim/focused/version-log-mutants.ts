@@ -81,7 +81,7 @@ export const versionLogMutants: readonly FocusedMutant[] = [
     name: "purge-orphans-run",
     about: "R142: the delete before a purge leaves logged versions that nothing names",
     machine: patching(({ versions }) => {
-      versions.beforePurgeDelete = () => {};
+      versions.beforePurgeDelete = () => 0;
     }),
   },
   {

@@ -242,6 +242,7 @@ export class LogStore implements LogReader {
     this.#extendCache(first.index, entries);
     this.#last = last.index;
     this.#lastTerm = last.term;
+    if (this.#cacheBytes > cacheBytesMax) this.#trimCache();
   }
 
   #extendCache(firstIndex: number, entries: readonly Entry[]): void {
@@ -252,7 +253,6 @@ export class LogStore implements LogReader {
       this.#cache = pushed(this.#cache, entry);
       this.#cacheBytes += cachedBytes(entry);
     }
-    if (this.#cacheBytes > cacheBytesMax) this.#trimCache();
   }
 
   /** Drops the older half at once, which amortises the cost of shifting the array. */

@@ -1,5 +1,4 @@
 import {
-  encodeDivideVersions,
   encodeHistoryLimits,
   encodeTrimVersions,
   type GroupId,
@@ -25,8 +24,7 @@ type SteppedMs = (withinMs: number) => number;
 
 /**
  * Proposes the entries of key history in the shards that this node leads: the limits, if they differ from the
- * routes and the settings, the sweeps of old versions, and the rest of a version log's division. It has no
- * timer while no such shard has versions.
+ * routes and the settings, and the sweeps of old versions. It has no timer while no such shard has versions.
  */
 export class VersionKeeper {
   readonly #shards: MaintenanceContext["shards"];
@@ -36,7 +34,6 @@ export class VersionKeeper {
   #keepBytes: number | undefined;
   readonly #limits: MaintenanceQueue;
   readonly #trims: MaintenanceQueue;
-  readonly #divisions: MaintenanceQueue;
   /** What each table had saved at its last trim command. */
   readonly #savedBefore = new WeakMap<VersionTable, VersionTable["saved"]>();
   readonly #checkTimer: EarliestTimer;
@@ -56,11 +53,6 @@ export class VersionKeeper {
       pauseMs: sliceEveryMs,
       commandFor: (machine) => this.#trimCommand(machine),
       onIdle: (group) => this.check(group),
-    });
-    this.#divisions = new MaintenanceQueue(context, {
-      inFlightMax: 2,
-      pauseMs: sliceEveryMs,
-      commandFor: ({ versions }) => (versions.log.isDividing ? encodeDivideVersions([]) : undefined),
     });
     this.#checkTimer = new EarliestTimer(context.clock, () => this.checkAll());
   }
@@ -84,7 +76,6 @@ export class VersionKeeper {
     const machine = this.#shards.find(group)?.machine;
     if (machine?.leadership.isLeader !== true) return;
     if (this.#newLimits(machine) !== undefined) this.#limits.add(group);
-    if (machine.versions.log.isDividing) this.#divisions.add(group, sliceEveryMs);
     const waitMs = (machine.versions.trimDueMicros - this.#steadyMicros(machine.versions)) / 1_000;
     if (waitMs <= 0) this.#trims.add(group, sliceEveryMs);
     else if (Number.isFinite(waitMs))
@@ -101,7 +92,6 @@ export class VersionKeeper {
   close(): void {
     this.#limits.close();
     this.#trims.close();
-    this.#divisions.close();
     this.#checkTimer.close();
   }
 
