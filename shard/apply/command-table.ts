@@ -160,8 +160,8 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: trimVersionsTag,
     read: decodeTrimVersions,
-    prefetch: (shard, { slices }: TrimVersions, rows) =>
-      shard.versions.prefetchTrim(rows, shard.currentDescriptor, slices),
+    prefetch: (shard, { slices, steadyMicros = 0 }: TrimVersions, rows) =>
+      shard.versions.prefetchTrim(rows, shard.currentDescriptor, slices, steadyMicros),
     writtenKeys: () => [],
     apply: (shard, { slices, steadyMicros }: TrimVersions, { tx, stampMicros }) => {
       const nowMicros = Math.min(stampMicros, steadyMicros ?? stampMicros);

@@ -68,6 +68,17 @@ describe("the version log (R142)", () => {
     }
   });
 
+  it("the first change of a key in the window is no anchor", () => {
+    const f = new HistoryFixture().upgrade();
+    overwrite(f, ["b", "c", "k"], 1);
+    f.setLimits(hourMs);
+    const anchors = () => f.versions().filter(({ isLogged }) => !isLogged).length;
+    overwrite(f, ["b", "c", "k"], 1);
+    expect([f.versions().length, anchors()]).toEqual([300, 0]);
+    overwrite(f, ["b", "c", "k"], 1);
+    expect(anchors()).toBeGreaterThan(5);
+  });
+
   it("R11: stays empty below cluster version 11", () => {
     const f = new HistoryFixture();
     f.setLimits(hourMs);

@@ -9,7 +9,7 @@
  * The version has the layout of a keyed one (`versions.ts`).
  * @module
  */
-import { concatBytes, metaTags, noBytes, ProtocolError, uintAt } from "#proto";
+import { concatBytes, metaTags, noBytes, ProtocolError, revisionOfRow, uintAt } from "#proto";
 import { invariant } from "#runtime";
 import type { Range } from "#storage";
 import { savedRow } from "./past-rows.ts";
@@ -26,6 +26,13 @@ const lagMicrosMax = 2 ** 32 - 1;
 /** One overwrite in 2 to this power is an anchor. */
 const anchorBits = 4;
 const keyAt = 8;
+
+/** A change of an encoded key, at its commit time. */
+export interface KeyChange {
+  readonly key: Uint8Array;
+  readonly micros: number;
+  readonly version: Version;
+}
 
 /** One put in a block. */
 export class LogRecord {
@@ -63,12 +70,14 @@ export function recordBytesOf(key: Uint8Array, version: Version): number {
 
 /**
  * Whether a version belongs in the log. Only a put qualifies, because only its row names it, by the revision.
- * The anchors stay keyed, so that a read follows 16 records on average, however many versions a key has.
+ * The anchors stay keyed, so that a read follows 16 records on average, however many versions a key has. A
+ * key's first change in the window needs none, because no read follows its chain further.
+ * @param sinceMicros - the start of the window
  */
-export function isLoggable(key: Uint8Array, commitMicros: number, version: Version): boolean {
+export function isLoggable({ key, micros, version }: KeyChange, sinceMicros: number): boolean {
   const { kind, revision, previous } = version;
-  if (kind !== "put" || (previous !== undefined && isAnchor(revision))) return false;
-  const lagMicros = revision - commitMicros;
+  if (kind !== "put" || (isAnchor(revision) && revisionOfRow(previous) > sinceMicros)) return false;
+  const lagMicros = revision - micros;
   return lagMicros >= 0 && lagMicros <= lagMicrosMax && recordBytesOf(key, version) <= recordBytesMax;
 }
 

@@ -2,13 +2,12 @@ import { compareBytes, equalBytes, isBefore, isInside } from "#proto";
 import { invariant, partitionPoint } from "#runtime";
 import type { Engine } from "#storage";
 import type { Budget } from "./budget.ts";
-import { isLoggable } from "./log-blocks.ts";
+import { isLoggable, type KeyChange } from "./log-blocks.ts";
 import { moveUndivided } from "./log-division.ts";
 import { Section } from "./log-section.ts";
 import { type KeyRange, sectionsRange } from "./owned-rows.ts";
 import { allRows, type RowBatch } from "./ranges.ts";
 import type { RowWriter } from "./state-rows.ts";
-import type { Version } from "./versions.ts";
 
 /**
  * The version log of a shard: the versions of most puts, in blocks by time (ADR 129, R142). A version is
@@ -63,15 +62,19 @@ export class VersionLog {
       : undefined;
   }
 
-  /** @returns the bytes stored; 0 if the version must be keyed */
-  append(tx: RowWriter, shard: KeyRange, key: Uint8Array, commitMicros: number, version: Version): number {
-    if (!isLoggable(key, commitMicros, version)) return 0;
+  /**
+   * @param sinceMicros - the start of the window
+   * @returns the bytes stored; 0 if the version must be keyed
+   */
+  append(tx: RowWriter, shard: KeyRange, change: KeyChange, sinceMicros: number): number {
+    if (!isLoggable(change, sinceMicros)) return 0;
+    const { key, micros, version } = change;
     let section = this.#sections[this.#indexOf(key)];
     if (section === undefined) {
       section = new Section(shard.keyspace, shard.start, version.revision, 0);
       this.#sections.unshift(section);
     }
-    return section.append(tx, key, commitMicros, version);
+    return section.append(tx, key, micros, version);
   }
 
   /**

@@ -19,11 +19,12 @@ import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { LoggedCommit } from "./change-log.ts";
 import { hasVersionBetween } from "./latest-change.ts";
+import type { KeyChange } from "./log-blocks.ts";
 import type { KeyRange } from "./owned-rows.ts";
 import { hasBodyOf, withoutKeptBody } from "./renewals.ts";
 import { expiryRow, expiryValue, hasEntryBetween, indexedExpiryMs, markOf } from "./ttl-index.ts";
 import { type StoredRow, storedExpiryMs } from "./user-rows.ts";
-import { amendVersion, restoreBody, type Version, type VersionKind, versionRow } from "./versions.ts";
+import { amendVersion, restoreBody, type VersionKind, versionRow } from "./versions.ts";
 
 /** The source of a write set's changes. Only a transaction over several shards has more than attribution. */
 export interface Origin extends Attribution {
@@ -55,13 +56,9 @@ export interface TtlObserver {
   watermarkRaised(group: GroupId): void;
 }
 
-/** A change of an encoded key, for key history. */
-export interface SavedChange {
+/** A change that key history must save. */
+export interface SavedChange extends KeyChange {
   readonly shard: KeyRange;
-  readonly key: Uint8Array;
-  /** The commit time. */
-  readonly micros: number;
-  readonly version: Version;
   /** An entry of cluster version 10 may amend its versions, and an earlier build may apply it. */
   readonly mustBeKeyed: boolean;
 }

@@ -57,7 +57,7 @@ class Fixture implements RowSource {
         const kind = text === "" ? "delete" : "put";
         const previous = tx.get("data", dataKey(1, key));
         const version = { kind, extent: 1, revision, by: "", action: "", previous } as const;
-        if (!isLogged || this.source.log.append(tx, shard, key, revision, version) === 0)
+        if (!isLogged || this.source.log.append(tx, shard, { key, micros: revision, version }, 0) === 0)
           saveVersion(tx, 1, key, revision, version);
         const row = encodeValueRow({ revision, contentType: "", value: Buffer.from(text) });
         if (text === "") tx.delete("data", dataKey(1, key));

@@ -56,7 +56,8 @@ export function versionLogViolation(
     if (revision > blockRevision || revision <= (lastOfSection.get(section) ?? 0))
       return `${name} is out of order`;
     lastOfSection.set(section, revision);
-    if (!isLoggable(key, record.micros, decodeVersion(record.value))) return `${name} must be keyed`;
+    const change = { key, micros: record.micros, version: decodeVersion(record.value) };
+    if (!isLoggable(change, versions.sinceMicros)) return `${name} must be keyed`;
     if (!versions.isActive || record.micros <= versions.sinceMicros) continue;
     if (!inRange(key, range.start, range.end)) return `${name} belongs to another shard`;
     byKey.getOrInsert(hexOf(key), []).push(record);

@@ -211,8 +211,9 @@ export class VersionTable {
   }
 
   /** Saves the row that a change is about to replace. */
-  save(batch: OverlayBatch, { shard, key, micros, version, mustBeKeyed }: SavedChange): void {
-    const loggedBytes = mustBeKeyed ? 0 : this.log.append(batch, shard, key, micros, version);
+  save(batch: OverlayBatch, change: SavedChange): void {
+    const { shard, key, micros, version, mustBeKeyed } = change;
+    const loggedBytes = mustBeKeyed ? 0 : this.log.append(batch, shard, change, this.#sinceMicros);
     if (loggedBytes > 0) return this.count(micros, loggedBytes);
     this.saved.rows += 1;
     this.count(micros, saveVersion(batch, shard.keyspace, key, micros, version));
@@ -260,13 +261,12 @@ export class VersionTable {
    */
   trim(batch: OverlayBatch, shard: KeyRange, slices: number, wallMicros: number): void {
     if (wallMicros < this.trimDueMicros) return;
-    const isBeginning = this.#sweep === undefined;
+    const onlyBegins = this.#onlyBeginsSweep;
     const sweep = this.#sweep ?? this.#beginSweep(wallMicros);
     invariant(this.#shortenedMicros <= this.#sinceMicros, "a sweep deletes all that the budget has given up");
     this.#sweep = sweep;
     this.#changed();
-    // A dry run cannot know the new start, and so which blocks the first command would read (R101).
-    if (isBeginning && !this.log.isEmpty) return;
+    if (onlyBegins) return;
     const budget = budgetOf(slices);
     // The log comes first, so that no keyed version is deleted before the run that it names (R142).
     if (!this.log.prune(batch, this.#sinceMicros, budget) || budget.isSpent) return;
@@ -274,10 +274,16 @@ export class VersionTable {
     else this.#sweepKeyed(batch, shard, sweep, budget);
   }
 
-  prefetchTrim(rows: NeededRows, shard: KeyRange, slices: number): void {
-    if (this.#sweep === undefined && !this.log.isEmpty) return;
+  /** A dry run cannot know the start that the byte limit will give, and so which blocks to read (R101). */
+  get #onlyBeginsSweep(): boolean {
+    return this.#sweep === undefined && this.#isOverLimit && !this.log.isEmpty;
+  }
+
+  prefetchTrim(rows: NeededRows, shard: KeyRange, slices: number, wallMicros: number): void {
+    if (this.#onlyBeginsSweep) return;
+    const sinceMicros = this.#sweep === undefined ? this.#startByAge(wallMicros) : this.#sinceMicros;
     const budget = budgetOf(slices);
-    if (this.log.copy().prune(rows, this.#sinceMicros, budget) && !budget.isSpent)
+    if (this.log.copy().prune(rows, sinceMicros, budget) && !budget.isSpent)
       prefetchSweep(rows, shard, { from: this.#sweep?.from ?? noBytes, budget });
   }
 
@@ -315,9 +321,13 @@ export class VersionTable {
     this.#merged = untilMicros > this.#sinceMicros ? left : noneMerged;
   }
 
+  #startByAge(wallMicros: number): number {
+    return this.isActive ? this.earliestMicros(wallMicros) : this.#sinceMicros;
+  }
+
   /** The start rises in the entry that begins the sweep, and so before any version is deleted (R77). */
   #beginSweep(wallMicros: number): Sweep {
-    const byAgeMicros = this.isActive ? this.earliestMicros(wallMicros) : this.#sinceMicros;
+    const byAgeMicros = this.#startByAge(wallMicros);
     this.#sinceMicros = this.#sizes.shrink(byAgeMicros, never);
     // An overestimate would drop too much. This sweep corrects it, and the next one applies the limit.
     if (this.#isOverLimit && !this.#isOverestimated) {

@@ -23,8 +23,10 @@ export const versionLogMutants: readonly FocusedMutant[] = [
     about: "R142: the version of a delete goes to the log, where no row names it",
     machine: patching(({ versions: { log } }) => {
       const append = log.append.bind(log);
-      log.append = (tx, shard, key, micros, version) =>
-        append(tx, shard, key, micros, version.kind === "delete" ? { ...version, kind: "put" } : version);
+      log.append = (tx, shard, { version, ...change }, sinceMicros) => {
+        const kind = version.kind === "delete" ? "put" : version.kind;
+        return append(tx, shard, { ...change, version: { ...version, kind } }, sinceMicros);
+      };
     }),
   },
   {
@@ -32,9 +34,7 @@ export const versionLogMutants: readonly FocusedMutant[] = [
     about: "R142: every put is logged, so nothing bounds the records that a read follows",
     machine: patching(({ versions: { log } }) => {
       const append = log.append.bind(log);
-      log.append = (tx, shard, key, micros, version) =>
-        append(tx, shard, key, micros, version) ||
-        (version.kind === "put" ? (log.sections[0]?.append(tx, key, micros, version) ?? 0) : 0);
+      log.append = (tx, shard, change) => append(tx, shard, change, Number.POSITIVE_INFINITY);
     }),
   },
   {
