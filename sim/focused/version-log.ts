@@ -28,7 +28,8 @@ const calmRuns = { plan: reshaping, phases: (run: FocusedRun): Promise<void> => 
 export const versionLog: Focus = {
   name: "version-log",
   plan: (seed) => {
-    const calm = { ...reshaping(seed), nodes: 4 };
+    // The lower bits of the seed select the window and the flood.
+    const calm: Plan = { ...reshaping(seed), nodes: 4, partition: seed % 8 < 4 ? "range" : "hash" };
     const move = (i: number): Untimed => ({ kind: "move", forMs: 1, shard: 0, to: 3 - i });
     const moves = seed % 3 === 0 ? every(1_300, 100 + (seed % 900), 2, move) : [];
     const limits = { ...calm.limits, compactLogBytes: 20_000, compactCapBytes: 40_000 };
