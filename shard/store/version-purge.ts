@@ -16,7 +16,7 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import { keyText, readEach } from "#storage";
-import type { Budget } from "./budget.ts";
+import { Budget } from "./budget.ts";
 import { LogReader } from "./log-reader.ts";
 import { type KeyRange, undoRange } from "./owned-rows.ts";
 import { absentRow, keyOfSaved } from "./past-rows.ts";
@@ -27,7 +27,7 @@ import { walkSelection } from "./slot-spans.ts";
 import type { RowWriter } from "./state-rows.ts";
 import type { StoredRow } from "./user-rows.ts";
 import { VersionReader, type VersionSource } from "./version-reader.ts";
-import { budgetOf } from "./version-sweep.ts";
+import { budgetOf, versionSlice } from "./version-sweep.ts";
 import { versionRow } from "./versions.ts";
 
 const slices = 4;
@@ -37,6 +37,11 @@ const blockCostBytes = 8 * 1024;
 /** The budget of one command. With a log it is one slice, which would rarely use more of a page of rows. */
 function versionsBudget({ log }: VersionSource): Budget {
   return budgetOf(log.isEmpty ? slices : 1);
+}
+
+/** The budget of one command within one key. A busy key's versions share blocks, so it has all the rows. */
+function chainBudget({ log }: VersionSource): Budget {
+  return log.isEmpty ? budgetOf(slices) : new Budget(slices * versionSlice.rows, versionSlice.bytes);
 }
 
 /** One command's access to the versions of a shard. */
@@ -170,7 +175,7 @@ function purgeLongChain(
 ): Uint8Array {
   const next = untilMicros === undefined ? undefined : reader.next(key, untilMicros);
   const chain = { key, newestMicros: next?.micros ?? Number.POSITIVE_INFINITY, isNewestFirst: true };
-  const { versions, isCut } = reader.ofChain(chain, versionsBudget(source));
+  const { versions, isCut } = reader.ofChain(chain, chainBudget(source));
   const kind = next?.decode().kind;
   const exists =
     kind === undefined
