@@ -22,4 +22,4 @@ export { readExpiryRow } from "./store/ttl-index.ts";
 export { VersionReader } from "./store/version-reader.ts";
 export { decodeVersion } from "./store/versions.ts";
 export { WriteSet } from "./store/write-set.ts";
-export { versionLogViolation } from "./versions/log-check.ts";
+export { storedRecords, versionLogViolation } from "./versions/log-check.ts";

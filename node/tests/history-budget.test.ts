@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import type { TxnOp } from "#proto";
 import { executeOps } from "#router/routing";
+import { storedRecords } from "#shard";
 import { TestCluster } from "../testing/cluster.ts";
 
 const names = ["n1", "n2", "n3"];
@@ -92,7 +93,7 @@ class Fixture extends TestCluster {
 }
 
 it(
-  "R77: pruning scans at most 5.5 rows for each overwrite, and deletes a version within 1.25 windows",
+  "R77: pruning scans less than a row for each overwrite, and deletes a version within 1.25 windows",
   slow,
   () => {
     const windowMs = 20_000;
@@ -108,7 +109,8 @@ it(
     const counts = { overwrites: 0, scanned: 0 };
     engine.scan = (scanned, options) => {
       const page = scan(scanned, options);
-      if (scanned.family === "meta" && scanned.start[0] === 0x15) counts.scanned += page.rows.length / 2;
+      const isOfVersions = scanned.family === "meta" && [0x15, 0x17, 0x18].includes(scanned.start[0]!);
+      if (isOfVersions) counts.scanned += page.rows.length / 2;
       return page;
     };
     for (let step = 0; step < 800; step++) {
@@ -116,9 +118,12 @@ it(
       for (let i = 0; i < 20; i++)
         cluster.write(`k${counts.overwrites++ % 1_000}`, new Uint8Array(128), () => {});
       cluster.clock.advance(windowMs / 100);
-      if (step % 7 === 0) expect(scan(range, { limit: 10_000 }).rows.length / 2).toBeLessThan(1.3 * 2_000);
+      if (step % 7 !== 0) continue;
+      const { descriptor, versions } = cluster.any.shards.machineOf(1)!;
+      const logged = storedRecords({ scan, get: engine.get.bind(engine) }, descriptor!, versions.log);
+      expect(scan(range, { limit: 10_000 }).rows.length / 2 + logged.length).toBeLessThan(1.3 * 2_000);
     }
-    expect(counts.scanned / counts.overwrites).toSatisfy((rows: number) => rows >= 1 && rows <= 5.5);
+    expect(counts.scanned / counts.overwrites).toSatisfy((rows: number) => rows > 0 && rows < 1);
   },
 );
 

@@ -2,6 +2,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { executeOps, Router } from "#router/routing";
 import { silentLogger } from "#runtime";
+import { storedRecords } from "#shard";
 import { TestCluster } from "../testing/cluster.ts";
 import { add, of, TxnCluster } from "../testing/txn-cluster.ts";
 
@@ -20,10 +21,19 @@ function leadersOf(cluster: TestCluster) {
   return replicasOf(cluster).filter(({ leadership }) => leadership.isLeader);
 }
 
-/** The rows of all versions on one node. */
-function versionRows(cluster: TestCluster): number {
-  const range = { family: "meta", start: Uint8Array.of(0x15), end: Uint8Array.of(0x16) } as const;
+function rowsWithTag(cluster: TestCluster, tag: number): number {
+  const range = { family: "meta", start: Uint8Array.of(tag), end: Uint8Array.of(tag + 1) } as const;
   return cluster.any.engine.scan(range, { limit: 100_000 }).rows.length / 2;
+}
+
+/** The keyed and the logged versions that one node stores. */
+function storedVersions(cluster: TestCluster): number {
+  const { host, shards, engine } = cluster.any;
+  const logged = host.groups().flatMap((group) => {
+    const machine = shards.machineOf(group);
+    return machine?.descriptor ? storedRecords(engine, machine.descriptor, machine.versions.log) : [];
+  });
+  return rowsWithTag(cluster, 0x15) + logged.length;
 }
 
 describe("the key history of a keyspace (R77)", () => {
@@ -34,13 +44,13 @@ describe("the key history of a keyspace (R77)", () => {
     expect(leadersOf(cluster).map(({ versions }) => versions.isActive)).toEqual([true, true, true, true]);
     for (let i = 0; i < 20; i++) cluster.put(`k${i}`);
     cluster.clock.advance(3_000);
-    expect(versionRows(cluster)).toBe(20);
-    cluster.until("the versions have aged out", () => versionRows(cluster) === 0, 4_000);
+    expect(storedVersions(cluster)).toBe(20);
+    cluster.until("the versions have aged out", () => storedVersions(cluster) === 0, 4_000);
 
     cluster.setHistory(hourMs);
     for (let i = 0; i < 20; i++) cluster.put(`k${i}`);
     cluster.setHistory(0);
-    cluster.until("the versions are deleted", () => versionRows(cluster) === 0, 1_000);
+    cluster.until("the versions are deleted", () => storedVersions(cluster) === 0, 1_000);
     cluster.clock.advance(1_000);
     const clocks = (): number[] => replicasOf(cluster).map(({ clockMicros }) => clockMicros);
     const before = clocks();
@@ -51,11 +61,11 @@ describe("the key history of a keyspace (R77)", () => {
   it("starts with a new cluster or keyspace, follows history_keep_bytes, and goes with the keyspace", () => {
     const cluster = new TestCluster(["n1"], { ...spec, shards: 1, replicas: 1, historyMs: hourMs });
     cluster.put("first");
-    expect(versionRows(cluster)).toBe(1);
+    expect(storedVersions(cluster)).toBe(1);
     cluster.admin("config.set", { changes: { history_keep_bytes: 65_536 } });
     for (let i = 0; i < 100; i++) cluster.put("large", new Uint8Array(4_000));
-    cluster.until("the oldest versions are deleted", () => versionRows(cluster) <= 17);
-    expect(versionRows(cluster)).toBeGreaterThan(9);
+    cluster.until("the oldest versions are deleted", () => storedVersions(cluster) <= 17);
+    expect(storedVersions(cluster)).toBeGreaterThan(9);
     cluster.setHistory(0);
 
     const created = cluster.admin("keyspaces.create", { name: "other", history_ms: hourMs });
@@ -65,9 +75,10 @@ describe("the key history of a keyspace (R77)", () => {
     cluster.wait("put", (done) =>
       executeOps(cluster.any.router, { keyspace: "other", ops: [put], timeoutMs: 5_000 }, done),
     );
-    expect(versionRows(cluster)).toBe(1);
+    expect(storedVersions(cluster)).toBe(1);
     cluster.admin("keyspaces.delete", { name: "other" });
-    cluster.until("the versions are deleted", () => versionRows(cluster) === 0);
+    const tags = [0x15, 0x17, 0x18];
+    cluster.until("the versions are deleted", () => tags.every((tag) => rowsWithTag(cluster, tag) === 0));
   });
 
   it("names the shards that have not applied it, and reaches them later", () => {
@@ -113,11 +124,11 @@ describe("the key history of a keyspace (R77)", () => {
     expect(cluster.wait("delete", (done) => executeOps(router, { ...target, ops }, done))).toMatchObject({
       deleted: true,
     });
-    expect(versionRows(cluster)).toBe(3);
+    expect(storedVersions(cluster)).toBe(3);
     cluster.wait("purge", (done) => router.purge({ ...target, keys: key }, done));
-    expect(versionRows(cluster)).toBe(1);
+    expect(storedVersions(cluster)).toBe(1);
     cluster.setHistory(0);
-    cluster.until("the versions are deleted", () => versionRows(cluster) === 0);
+    cluster.until("the versions are deleted", () => storedVersions(cluster) === 0);
   });
 
   it("without a budget, isolates a key whose versions exceed split_bytes, and then splits no more", () => {

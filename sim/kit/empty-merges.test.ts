@@ -71,7 +71,7 @@ it("the boundaries that an operator has chosen stay", async () => {
   await kv.admin.createKeyspace({ name: "prepared", partition: "range", shards: 4 });
   const { operation } = await kv.admin.splitShard(1, { at: keyOf(8) });
   await kv.admin.waitForOperation(operation!);
-  const starts = async () => (await kv.admin.listShards()).map((shard) => shard.start);
+  const starts = async () => (await kv.admin.listShards()).map((shard) => shard.start).sort();
   const prepared = await starts();
   await fillAndEmpty(cluster, kv);
   expect((await starts()).length).toBeGreaterThan(prepared.length);

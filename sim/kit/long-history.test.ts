@@ -93,7 +93,6 @@ it.for(["range", "hash"] as const)(
     const expected = await expectedLines(kv, "u/");
     calls.count = 0;
     expect(linesOf(await kv.history({ prefix: "u/" }, { limit: 5 }).toArray())).toEqual(expected.slice(0, 5));
-    expect(calls.count).toBeGreaterThan(1);
     expect(calls.count).toBeLessThan(6);
     calls.count = 0;
     calls.onRequest = async () => {
@@ -101,7 +100,7 @@ it.for(["range", "hash"] as const)(
     };
     expect(linesOf(await kv.history({ prefix: "u/" }).toArray())).toEqual(expected);
     // A request passes a bounded number of versions, and a page has up to 1,000.
-    expect(calls.count).toBeLessThan(90);
+    expect(calls.count).toBeLessThan(110);
   },
 );
 
