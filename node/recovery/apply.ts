@@ -63,19 +63,7 @@ export function applyRecovery(
     forceSoleVoter(engine, batch, own, entries, withoutOutdatedCommands);
   }
   demoteUnused(engine, batch, recovery);
-  const narrowed = shards.filter((shard) => shard.node === identity.nodeId && isNarrowed(engine, shard));
-  engine.write(batch, { sync: false }, (error) => {
-    if (error !== undefined) return done(error);
-    // This follows the plan's batch, because a shard that keeps its range needs all its versions.
-    for (const { descriptor } of narrowed) dropForeignVersions(engine, descriptor);
-    engine.write(engine.batch(), { sync: true }, done);
-  });
-}
-
-/** Whether the plan gives some of the replica's keys to a child of a split that it has missed. */
-function isNarrowed(engine: Engine, { id, fate, descriptor }: ShardPlan): boolean {
-  const stored = fate === "alone" ? loadDescriptor(engine, id) : undefined;
-  return stored !== undefined && !equalBytes(stored.end, descriptor.end);
+  engine.write(batch, { sync: true }, done);
 }
 
 /** Takes the vote from this node's replicas of the groups that continue from another node's replica. */
@@ -108,6 +96,10 @@ function writeShard(engine: Engine, batch: Batch, shard: ShardPlan, recoveredMic
       encodeEntry({ stampMicros: recoveredMicros, commands: [command] }),
     );
     forceSoleVoter(engine, batch, { group, replica }, entries);
+    // The plan may give some of the replica's keys to a child of a split that it has missed.
+    const stored = loadDescriptor(engine, group);
+    if (stored !== undefined && !equalBytes(stored.end, descriptor.end))
+      dropForeignVersions(engine, batch, descriptor);
     putDescriptor(batch, descriptor);
   } else if (fate === "empty") {
     deleteLeftovers(engine, keyedRanges(descriptor));
