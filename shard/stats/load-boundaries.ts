@@ -15,10 +15,16 @@ const partShareMin = 1 / 6;
  * The share of the requests that a split may spread over several shards. Each then costs several times more.
  */
 const dividedShareMax = 0.02;
-/** How far the share of requests below a boundary may change between the sample's first and last third. */
-const driftMax = 0.25;
-/** How far a boundary may move, as a fraction of one part's load, to cut fewer groups of keys. */
-const tolerance = 0.25;
+/**
+ * How far the share of requests below a boundary may change between the sample's first and last third. In a
+ * sample of 150 stable requests, its standard deviation is 0.1. Ascending keys change it by at least 0.5.
+ */
+const driftMax = 1 / 3;
+/**
+ * How far a boundary may move, as a fraction of one part's load, to cut fewer groups of keys. A group with
+ * half a part's load stays whole, even if chance has given it 60 % more in the sample.
+ */
+const tolerance = 0.4;
 
 export type LoadBoundaries =
   | { readonly kind: "at"; readonly boundaries: readonly string[] }

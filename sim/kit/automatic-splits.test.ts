@@ -188,9 +188,8 @@ describe("a shard splits by load", () => {
     expect(await fixture.boundaries()).toEqual(["b!", "c!"]);
   });
 
-  it("with a queue of several partitions, between them", async () => {
-    // In some samples the edges of the partitions seem to drift, and the shard then splits inside one.
-    await using fixture = await Fixture.start({}, { seed: 2 });
+  it.each([1, 7, 11])("with a queue of several partitions, between them (seed %i)", async (seed) => {
+    await using fixture = await Fixture.start({}, { seed });
     await useQueue(fixture, 6);
     const between = expect.stringMatching(/^queues\/\{jobs\/\d\}\/$/);
     expect(await fixture.boundaries()).toEqual([between, between]);
