@@ -18,7 +18,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
-import { type Engine, families } from "../contract/engine.ts";
+import { type Engine, type Family, families } from "../contract/engine.ts";
 import { hashOfKey } from "../rows/key-hash.ts";
 import { nextPage } from "../testing/next-page.ts";
 import { openRocks } from "./rocks.ts";
@@ -67,9 +67,9 @@ describe("RocksDB behind the native library", () => {
   });
   afterEach(() => engine.close());
 
-  function put(rows: readonly (readonly [Uint8Array, Uint8Array])[]): Promise<void> {
+  function put(rows: readonly (readonly [Uint8Array, Uint8Array])[], family: Family = "data"): Promise<void> {
     const batch = engine.batch();
-    for (const [key, value] of rows) batch.put("data", key, value);
+    for (const [key, value] of rows) batch.put(family, key, value);
     return promisify((done: (error?: Error) => void) => engine.write(batch, { sync: true }, done))();
   }
 
@@ -103,6 +103,19 @@ describe("RocksDB behind the native library", () => {
     const bytes = files(ending).reduce((sum, path) => sum + statSync(path).size, 0);
     expect(bytes).toBeGreaterThan(0);
     expect(bytes).toBeLessThan((200 * valueBytes) / 4);
+  });
+
+  it("compresses key history even if it has no repeats, also after a restart", async () => {
+    await engine.close();
+    engine = open();
+    await put(
+      Array.from({ length: 200 }, () => [randomBytes(8), Buffer.from(randomBytes(500).toString("hex"))]),
+      "meta",
+    );
+    await flush();
+    const bytes = files(".sst").reduce((sum, path) => sum + statSync(path).size, 0);
+    expect(bytes).toBeGreaterThan(100_000);
+    expect(bytes).toBeLessThan(150_000);
   });
 
   it.each([

@@ -15,8 +15,6 @@ export type BackgroundError = Error & { readonly writesDisabled: boolean };
 /** The first handle of a path sets these for all its column families. */
 export interface NativeOptions {
   readonly mode: "optimistic";
-  readonly compression: "lz4";
-  readonly compressionForAllColumnFamilies: boolean;
   /** Values of at least this many bytes go to blob files. Each handle sets it for its own family. */
   readonly minBlobSize: number;
   readonly writeBufferSize: number;
@@ -31,10 +29,16 @@ export interface NativeOptions {
   readonly statsLevel: number;
 }
 
+/** A later handle of a family must omit these, or name the family's current algorithm. */
+interface InitialCompression {
+  readonly compression?: "lz4";
+  readonly compressionForAllColumnFamilies?: boolean;
+}
+
 /** A handle of one column family. The handles of a path share one database, which closes with the last. */
 export interface NativeColumn {
   /** Creates the database and the family if they are missing. */
-  open(path: string, options: NativeOptions & { readonly name: string }): void;
+  open(path: string, options: NativeOptions & InitialCompression & { readonly name: string }): void;
   /** With `readOnly`, it creates nothing and takes no lock. */
   open(
     path: string,
@@ -43,6 +47,8 @@ export interface NativeColumn {
   close(): void;
   /** Closes the database without a flush, and deletes its files. */
   destroy(): void;
+  /** Applies to the table and blob files that this family writes from now on. */
+  setCompression(algorithm: "zstd", level: number): void;
   setDefaultKeyBuffer(buffer: Uint8Array): void;
   setDefaultValueBuffer(buffer: Uint8Array): void;
   /** Receives the key length and the value length of an iterator's row, as two 32-bit numbers. */

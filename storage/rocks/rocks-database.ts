@@ -84,7 +84,11 @@ export class RocksDatabase {
     // No two transactions in flight share a key, and this validation needs no locks.
     this.#binding.config({ occValidation: "serial" });
     this.#sizeWriteBuffer(0);
-    const options = this.#options();
+    const options = {
+      ...this.#options(),
+      compression: "lz4",
+      compressionForAllColumnFamilies: true,
+    } as const;
     const open = (name: string): NativeColumn => {
       const handle = new this.#binding.Database();
       handle.open(this.#path, { ...options, name });
@@ -94,6 +98,8 @@ export class RocksDatabase {
     const column = (name: string): RocksColumn => new RocksColumn(this.#binding, open(name), this.noteError);
     try {
       this.columns = { chain: column(guardFamily), ...byFamily(column), samples: column("samples") };
+      // Most of this family is key history, which is rarely read. LZ4 finds few repeats in a version log.
+      this.columns.meta.native.setCompression("zstd", 1);
       this.#any = this.columns.chain.native;
       this.chain = new WriteChain(this.columns.chain);
     } catch (error) {
@@ -255,8 +261,6 @@ export class RocksDatabase {
     return {
       // In pessimistic mode, RocksDB keeps the WAL files that it has replayed at startup.
       mode: "optimistic",
-      compression: "lz4",
-      compressionForAllColumnFamilies: true,
       minBlobSize: 2048,
       writeBufferSize: this.#writeBufferBytesMax,
       // Each family takes memory in these steps, which must be small beside the smallest write buffer.
