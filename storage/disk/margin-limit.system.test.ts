@@ -54,3 +54,18 @@ it("R36: a store's margin follows its files, and it warns of a lower limit", asy
   await limited.close();
   expect(warn).toHaveBeenCalledOnce();
 });
+
+it.each(["data", "meta"] as const)(
+  "R36: the margin covers a compaction of the blobs in %s",
+  async (family) => {
+    const marginLimits = { bytesMax: 0, blobBytesMax: Number.POSITIVE_INFINITY };
+    const engine = openRocks(dir, { logger, clock: new VirtualClock(), marginLimits });
+    const batch = engine.batch();
+    batch.put(family, Buffer.from("key"), randomBytes(1_000_000));
+    await promisify(engine.write.bind(engine))(batch, { sync: true });
+    await promisify(engine.maintenance.flush)();
+    const { marginBytes } = engine.diskSpace();
+    await engine.close();
+    expect(marginBytes).toBeGreaterThanOrEqual(250_000);
+  },
+);

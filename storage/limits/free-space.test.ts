@@ -32,14 +32,14 @@ it.each([
   const store = {
     tableBytes: tables * gib,
     blobBytes: blobs * gib,
-    valueBlobBytes: blobs * gib,
+    userBlobBytes: blobs * gib,
     writeBufferBytes: buffer * gib,
   };
   expect(neededMarginBytes(store, total * gib)).toBe(want * gib);
 });
 
 it("R36: a disk that release 0.9.0 has filled with blobs keeps its margin", () => {
-  const store = { tableBytes: gib, blobBytes: 16 * gib, valueBlobBytes: 16 * gib, writeBufferBytes: gib };
+  const store = { tableBytes: gib, blobBytes: 16 * gib, userBlobBytes: 16 * gib, writeBufferBytes: gib };
   const blobBytesMax = affordableMarginBytes({ freeBytes: 3 * gib, totalBytes: 20 * gib });
   expect(neededMarginBytes(store, 20 * gib, { bytesMax: 2.5 * gib, blobBytesMax })).toBe(gib);
 });

@@ -24,8 +24,8 @@ const margin = {
 interface StoreSize {
   readonly tableBytes: number;
   readonly blobBytes: number;
-  /** The live blobs of users' values. Key history leaves room for its own compaction (R119). */
-  readonly valueBlobBytes: number;
+  /** The live blobs of users' values, and of key history, which gives way only after 30 s (R119). */
+  readonly userBlobBytes: number;
   /** The limit of one write buffer. */
   readonly writeBufferBytes: number;
 }
@@ -50,11 +50,11 @@ export function neededMarginBytes(
   totalBytes: number,
   { bytesMax, blobBytesMax }: MarginLimits = unlimitedMargin,
 ): number {
-  const { tableBytes, blobBytes, valueBlobBytes, writeBufferBytes } = store;
+  const { tableBytes, blobBytes, userBlobBytes, writeBufferBytes } = store;
   const writtenBytes =
     margin.writeBuffers * writeBufferBytes + margin.compactionBytes + margin.blobShare * blobBytes;
   const bytes = Math.min(writtenBytes, tableBytes + blobBytes, margin.diskShareMax * totalBytes, bytesMax);
-  return Math.floor(Math.max(bytes, Math.min(margin.blobShare * valueBlobBytes, blobBytesMax)));
+  return Math.floor(Math.max(bytes, Math.min(margin.blobShare * userBlobBytes, blobBytesMax)));
 }
 
 /** The largest margin that leaves most of a disk's present free space to writes. */

@@ -1,5 +1,5 @@
 import type { Logger } from "#runtime";
-import type { DiskSpace } from "../contract/engine.ts";
+import type { DiskSpace, Family } from "../contract/engine.ts";
 import { diskIdOf, spaceOf } from "../disk/file-system.ts";
 import { type MarginLimits, neededMarginBytes } from "../limits/free-space.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
@@ -8,8 +8,8 @@ interface SpaceOptions {
   readonly path: string;
   readonly writeBufferBytes: number;
   readonly marginLimits: MarginLimits | undefined;
-  /** The estimated size of the live rows of the family `data`. */
-  readonly liveBytes: () => number;
+  /** The estimated size of the live rows of a family. */
+  readonly liveBytes: (family: Family) => number;
   readonly logger: Logger;
 }
 
@@ -21,13 +21,17 @@ export function spaceReporter(db: RocksDatabase, options: SpaceOptions): () => D
   const { path, writeBufferBytes, marginLimits, liveBytes, logger } = options;
   const diskId = diskIdOf(path);
   let hasWarned = false;
+  const liveBlobBytes = (family: Family): number => {
+    const fileBytes = db.columns[family].property("rocksdb.live-blob-file-size");
+    return fileBytes === 0 ? 0 : Math.min(fileBytes, liveBytes(family));
+  };
   return () => {
     const space = spaceOf(path);
     if (!db.isOpen) return space;
     const tableBytes = db.sumOf("rocksdb.live-sst-files-size");
     const blobBytes = db.sumOf("rocksdb.live-blob-file-size");
-    const valueBlobBytes = Math.min(db.columns.data.property("rocksdb.live-blob-file-size"), liveBytes());
-    const store = { tableBytes, blobBytes, valueBlobBytes, writeBufferBytes };
+    const userBlobBytes = liveBlobBytes("data") + liveBlobBytes("meta");
+    const store = { tableBytes, blobBytes, userBlobBytes, writeBufferBytes };
     const neededBytes = neededMarginBytes(store, space.totalBytes);
     const marginBytes = neededMarginBytes(store, space.totalBytes, marginLimits);
     if (marginBytes < neededBytes && !hasWarned) {

@@ -1,6 +1,7 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock, Logger } from "#runtime";
+import type { Family } from "../contract/engine.ts";
 import { openFailed, StorageError } from "../contract/errors.ts";
 import { makeDirectory, spaceOf } from "../disk/file-system.ts";
 import { type MarginLimits, memtableBudgetBytes } from "../limits/free-space.ts";
@@ -52,7 +53,8 @@ export function openRocks(
     const stored = new StoredSamples(db);
     const blockCache = new RocksBlockCache(db, stored.samples, memoryBytes, logger);
     const reader = new RocksReader(db, clock, readerThreads);
-    const liveBytes = (): number => stored.samples.estimate("data", new Uint8Array(0), undefined).bytes;
+    const liveBytes = (family: Family): number =>
+      stored.samples.estimate(family, new Uint8Array(0), undefined).bytes;
     const space = spaceReporter(db, { path, writeBufferBytes, marginLimits, liveBytes, logger });
     return new RocksEngine({ db, reader, blockCache, stored, sequence, clock, logger, space });
   } catch (error) {
