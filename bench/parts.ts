@@ -1,4 +1,5 @@
 /** The parts of `npm run bench`. Each starts its servers, measures them and returns its result. @module */
+
 import { join } from "node:path";
 import { freePorts, root } from "#test/support";
 import type { PartResult } from "./report/page.ts";
@@ -12,6 +13,7 @@ import { costReport, measureCost } from "./scenarios/crossing/cost.ts";
 import { measureRoundTrips } from "./scenarios/crossing/round-trips.ts";
 import { dataGrowth, type Growth, growthReport, measureGrowth, shardGrowth } from "./scenarios/growth.ts";
 import { measureHistory } from "./scenarios/history/measure.ts";
+import { measureIdle } from "./scenarios/idle.ts";
 import { measureLarge } from "./scenarios/large/measure.ts";
 import { measureLongOperations } from "./scenarios/long-operations.ts";
 import { measureMemory, memoryReport, memoryValueBytes } from "./scenarios/memory.ts";
@@ -45,6 +47,8 @@ import type { PartName } from "./settings.ts";
 const snapshotShards = 1_000;
 
 export const parts: Readonly<Record<PartName, (run: Run) => Promise<PartResult>>> = {
+  idle: async (run) => ({ report: await measureIdle(await startContenders(run), run) }),
+
   async service(run) {
     const samples: ServiceSample[] = [];
     // Each rate has new clusters, which no other rate has warmed.

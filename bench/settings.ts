@@ -23,6 +23,7 @@ import { type Layout, layouts } from "./servers/kvorum.ts";
 
 /** The parts of docs/benchmarks.md. */
 export const mainPartNames = [
+  "idle",
   "service",
   "client",
   "operations",
@@ -274,7 +275,7 @@ function withOwnOptions(command: Command): Command {
   const rows = `history: any of ${historyRows.join(", ")}`;
   return command
     .option("--shard-counts <N,…>", "shards: one cluster for each count", counts, [16, 1_000, 10_000])
-    .option("--idle-seconds <N>", "shards, watchers: length of the idle measurement", positive, 10)
+    .option("--idle-seconds <N>", "idle, shards, watchers: length of the idle measurement", positive, 10)
     .option("--growth-shards <N,…>", "shard-growth: one cluster for each count", counts, [16, 1_000])
     .option("--growth-mib <N,…>", "data-growth: one node for each data size", counts, [100, 2_048])
     .option("--growth-seconds <N>", "shard-growth, data-growth: length of each measurement", positive, 15)

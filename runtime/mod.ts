@@ -14,6 +14,7 @@ export { InvariantError, invariant, setViolationHandler, unreachable } from "./i
 export { jittered } from "./jitter.ts";
 export { type Logger, silentLogger } from "./logger.ts";
 export { addCount, setNewest } from "./maps.ts";
+export { untilNextMultiple } from "./next-multiple.ts";
 export { Pace } from "./pace.ts";
 export { partitionPoint } from "./partition-point.ts";
 export { plural } from "./plural.ts";

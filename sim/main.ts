@@ -2,6 +2,7 @@
  * The `npm run sim` command: searches seeds for bugs, or verifies that the mutants are caught.
  * @module
  */
+
 import { availableParallelism } from "node:os";
 import process from "node:process";
 import { setImmediate } from "node:timers/promises";
@@ -19,6 +20,7 @@ import { readSeeds, recordUrl, writeSeeds } from "./main-seeds.ts";
 import { watchRuns } from "./main-watchdog.ts";
 import type { Experiment } from "./mutants/hunt.ts";
 import { experiments } from "./mutants/mod.ts";
+import { type Plan, withIdle } from "./plan.ts";
 import { describeFailure, describePlan } from "./report.ts";
 import { type RunResult, runSeed } from "./run.ts";
 import { planMixedRun, planStoreRun } from "./store-plan.ts";
@@ -30,6 +32,7 @@ const fullSizeHangsAfterMs = 3_600_000;
 const rateSeeds = 40;
 
 const usage = `usage: npm run sim -- [--transactions] [--seeds N] [--from S] [--minutes M] [--fresh N] [--verbose]
+                      [--idle-minutes N]
        npm run sim -- --focus NAME [--seeds N] [--from S] [--minutes M] [--fresh N]
        npm run sim -- --convergence [--full-size | --load] [--seeds N] [--from S] [--fresh N] [--verbose]
        npm run sim -- --mutants [--only NAME,...] [--seeds N] [--from S] [--rate] [--workers N] [--verbose]
@@ -42,6 +45,7 @@ async function main(): Promise<number> {
       seeds: { type: "string" },
       from: { type: "string" },
       minutes: { type: "string" },
+      "idle-minutes": { type: "string" },
       fresh: { type: "string" },
       transactions: { type: "boolean" },
       focus: { type: "string" },
@@ -86,9 +90,11 @@ async function main(): Promise<number> {
   const untimed = fresh > 0 ? 0 : 10;
   const fixed = seeds ?? (minutes === undefined ? untimed : Number.POSITIVE_INFINITY);
   const focus = values.focus === undefined ? undefined : chooseFocus(values.focus);
+  const idle = values["idle-minutes"];
   return search(chooseSeeds(from, fixed, fresh), {
     hashing: seeds === 1,
     minutes,
+    idleMinutes: idle === undefined ? undefined : positiveInteger(idle, "--idle-minutes"),
     transactions,
     focus,
     convergence,
@@ -107,6 +113,8 @@ function* chooseSeeds(from: number, count: number, fresh: number): Generator<num
 interface SearchOptions {
   readonly hashing: boolean;
   readonly minutes: number | undefined;
+  /** The idle time before the faults of every seed. */
+  readonly idleMinutes: number | undefined;
   /** Every seed has transactions across shards, snapshots and leases. */
   readonly transactions: boolean;
   readonly focus: Focus | undefined;
@@ -116,8 +124,12 @@ interface SearchOptions {
 }
 
 async function search(seeds: Iterable<number>, options: SearchOptions): Promise<number> {
-  const { hashing, minutes, transactions, focus, convergence, variant, verbose } = options;
-  const planOf = transactions ? planStoreRun : planMixedRun;
+  const { hashing, minutes, idleMinutes, transactions, focus, convergence, variant, verbose } = options;
+  const planOf = (seed: number): Plan => {
+    const plan = transactions ? planStoreRun(seed) : planMixedRun(seed);
+    return idleMinutes === undefined ? plan : withIdle({ ...plan, early: false }, idleMinutes * 60_000);
+  };
+  const replayFlags = `${transactions ? "--transactions " : ""}${idleMinutes === undefined ? "" : `--idle-minutes ${idleMinutes} `}`;
   const clock = realClock();
   const endMs = minutes === undefined ? Number.POSITIVE_INFINITY : clock.nowMs() + minutes * 60_000;
   const total = new Totals();
@@ -145,7 +157,7 @@ async function search(seeds: Iterable<number>, options: SearchOptions): Promise<
       print(
         `${describePlan(result.plan)}: ${result.operations} operations, ${result.events} events, ${ms} ms`,
       );
-    if (result.violation !== undefined) print(describeFailure(result, transactions ? "--transactions " : ""));
+    if (result.violation !== undefined) print(describeFailure(result, replayFlags));
     if (result.trace !== undefined) print(`trace ${result.trace}`);
   }
   if (verbose) print(`faults: ${JSON.stringify(total.faults)}`);

@@ -155,6 +155,8 @@ export interface Plan extends MachinesPlan {
   readonly faultMs: number;
   /** If true, load and faults start together with the nodes, before the cluster is ready. */
   readonly early: boolean;
+  /** The ready cluster is idle for `ms`. The first faults then find it resting, ahead of the load (R143). */
+  readonly idle?: { readonly ms: number; readonly loadAfterMs: number };
   /**
    * Placement replaces a node that has been silent for this long. If undefined, that does not happen within a
    * run.
@@ -258,9 +260,17 @@ export function withColdReads(plan: Plan): Plan {
   };
 }
 
-/** Scrubs two seeds of three. In the others, idle groups stay quiesced. */
+/**
+ * Scrubs two seeds of three. In the others, idle groups stay quiesced, and the nodes rest before the faults.
+ */
 export function withScrubs(plan: Plan): Plan {
-  return { ...plan, isScrubbed: plan.seed % 3 !== 0 };
+  const isScrubbed = plan.seed % 3 !== 0;
+  return isScrubbed ? { ...plan, isScrubbed } : withIdle(plan, 80 * plan.timing.tickMs);
+}
+
+/** It has no effect on a plan whose faults begin with the nodes. */
+export function withIdle(plan: Plan, ms: number): Plan {
+  return { ...plan, idle: { ms, loadAfterMs: seededRandom(`idle/${plan.seed}`).below(plan.faultMs / 3) } };
 }
 
 export function pick<T>(random: Random, from: readonly [T, ...T[]]): T {

@@ -170,13 +170,13 @@ class Run {
       this.#driver.note("the cluster is ready; load and faults begin");
       this.#configure();
       this.#store?.prepare();
+      if (this.#plan.idle !== undefined) this.#advance(this.#plan.idle.ms);
     }
     cluster.setNetwork({ ...calmLink, ...this.#plan.network });
-    this.#workload.start();
-    this.#store?.start();
+    const { idle, early } = this.#plan;
+    if (idle === undefined || early) this.#startLoad();
+    else this.#clock.after(idle.loadAfterMs, () => this.#startLoad());
     this.#tiers?.start();
-    this.#scrubs?.start();
-    for (const watcher of this.#watchers) watcher.start();
     cluster.faults.schedule(this.#plan.faults);
     const faultsMs = this.#clock.nowMs();
     this.#advance(this.#plan.faultMs);
@@ -234,6 +234,13 @@ class Run {
     });
     this.#until("nodes stop", 10_000, () => stopped);
     this.#driver.throwIfViolated();
+  }
+
+  #startLoad(): void {
+    this.#workload.start();
+    this.#store?.start();
+    this.#scrubs?.start();
+    for (const watcher of this.#watchers) watcher.start();
   }
 
   /**

@@ -32,10 +32,5 @@ export type { RpcFailure } from "./rpc/stats.ts";
 export { MovableWire } from "./servers/movable-wire.ts";
 export { denialText, PermissionCheck } from "./servers/permission-check.ts";
 export { ServerSelector } from "./servers/selector.ts";
-export type {
-  Priority,
-  Sender,
-  Transport,
-  TransportEvent,
-} from "./transport.ts";
+export { type Priority, restFactor, type Sender, type Transport, type TransportEvent } from "./transport.ts";
 export type { Denial, Wire, WireHandler } from "./wire.ts";

@@ -18,6 +18,9 @@ export interface Sender {
   readonly boot: string;
 }
 
+/** Two such intervals stay below the shortest election timeout, which is six usual ones. */
+export const restFactor = 2.5;
+
 export type TransportEvent =
   /** The connection to the network was established or re-established. Messages in flight may be lost. */
   | { readonly kind: "connected"; readonly epoch: number }
@@ -26,6 +29,8 @@ export type TransportEvent =
   | { readonly kind: "peer_up"; readonly peer: Sender }
   /** The peer lost its connection to the network and reconnected. Messages in flight to it may be lost. */
   | { readonly kind: "peer_reconnected"; readonly address: Address }
+  /** The first "no responders" reply since the peer's last packet. It may be followed by `peer_absent`. */
+  | { readonly kind: "peer_doubted"; readonly address: Address }
   /** No process subscribes at this address, according to repeated NATS "no responders" replies (R21). */
   | { readonly kind: "peer_absent"; readonly address: Address };
 
@@ -75,6 +80,11 @@ export interface Transport {
    * undefined suppresses the heartbeat (R8).
    */
   heartbeat(peers: readonly Address[], body: () => Uint8Array | undefined): void;
+  /**
+   * Makes the interval of heartbeats `restFactor` times as long. With false, it restores the interval and
+   * sends one at once.
+   */
+  setResting(isResting: boolean): void;
   onHeartbeat(handler: (from: Sender, body: Uint8Array) => void): void;
   /** Monotonic time of the last packet from this peer; undefined if there has been none. */
   lastSeenMs(peer: Address): number | undefined;

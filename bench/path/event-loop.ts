@@ -16,6 +16,7 @@ export class EventLoop implements Clock {
    * with a pending `soon` callback does not block.
    */
   readonly wakeUps: Record<"timer" | "io", number> = { timer: 0, io: 0 };
+  timersRun = 0;
   readonly #timers = new VirtualClock();
   readonly #pollMs: number;
   #poll = 0;
@@ -37,6 +38,7 @@ export class EventLoop implements Clock {
 
   after(delayMs: number, run: () => void): Cancel {
     return this.#timers.after(delayMs, () => {
+      this.timersRun += 1;
       this.#wake("timer");
       run();
     });

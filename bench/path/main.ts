@@ -2,6 +2,7 @@
  * `npm run bench:path`: deterministic counts of what a request costs between the router and the engine.
  * @module
  */
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Command, CommanderError, InvalidArgumentError } from "commander";
@@ -9,6 +10,7 @@ import { root } from "#test/support";
 import { count, counts, positive, someOf } from "../arguments.ts";
 import { budgetsFor, measureBudgeted } from "./budgets.ts";
 import { type Operation, operations, type Routing, routings } from "./clients.ts";
+import { measureIdle } from "./idle.ts";
 import { measureLone } from "./lone.ts";
 import {
   type Counts,
@@ -38,6 +40,7 @@ interface Settings {
   readonly syncMs: number;
   readonly history: boolean;
   readonly lone: boolean;
+  readonly idle: boolean;
   readonly operations: boolean;
   readonly roundTrips: boolean;
   readonly cpu: boolean;
@@ -59,6 +62,7 @@ function parseSettings(argv: readonly string[]): Settings {
     .option("--clients <N,…>", "clients, each with one request in flight", counts, [64, 256])
     .option("--only <OPERATIONS>", `any of ${operations.join(", ")}`, someOf(operations))
     .option("--lone", "count requests that arrive one at a time instead", false)
+    .option("--idle", "count the work of each second without requests instead", false)
     .option("--operations", "count every operation of the client instead, on both layouts", false)
     .option("--round-trips", "count the round trips between nodes of calls that span shards instead", false)
     .option("--nodes <N,…>", "compare cluster sizes instead, such as 3,6,12,48", nodeCounts)
@@ -100,6 +104,11 @@ function runLone({ syncMs }: Settings): void {
   process.stdout.write(`\n${loneTable([...rows])}\n`);
 }
 
+function runIdle({ shards }: Settings): void {
+  for (const count of shards)
+    process.stdout.write(`${count} shards: ${JSON.stringify(measureIdle(count))}\n`);
+}
+
 async function runOperations(settings: Settings): Promise<void> {
   const costs = await measureOperationCosts();
   process.stdout.write(`\n${operationsTable(costs)}\n`);
@@ -114,6 +123,7 @@ async function run(settings: Settings): Promise<void> {
     writeBudgets("budgets.json", budgetsFor(measureBudgeted()));
     return await runOperations(settings);
   }
+  if (settings.idle) return runIdle(settings);
   if (settings.lone) return runLone(settings);
   const { nodes, shards, only = operations, cpu, ...common } = settings;
   if (nodes !== undefined) return runScale(settings, nodes);

@@ -52,7 +52,7 @@ export class NodeEngine extends EngineWrapper {
 
   /** The 99th percentile of recent syncs; 0 before the first. */
   get syncP99Ms(): number {
-    const sorted = [...this.#durationsMs].sort((a, b) => a - b);
+    const sorted = Float64Array.from(this.#durationsMs).sort();
     return sorted[Math.floor(sorted.length * 0.99)] ?? 0;
   }
 

@@ -100,7 +100,7 @@ export class AssembledNode {
   /** The node's readiness; undefined while the host starts, which can fail and stop the node. */
   #readiness: Readiness | undefined;
   #members: readonly NodeId[];
-  #size = { bytes: 0, atMs: Number.NEGATIVE_INFINITY };
+  #size = { bytes: 0, atMs: Number.NEGATIVE_INFINITY, writtenBytes: -1 };
   #cancelSearch: Cancel = () => {};
   #cancelUndrain: Cancel = () => {};
   /** The node is shutting down and must not become a leader again. */
@@ -381,9 +381,10 @@ export class AssembledNode {
   /** The estimate reads up to 256 rows, and is only displayed, so not every report makes a new one. */
   #storedBytes(): number {
     const nowMs = this.#options.clock.nowMs();
-    if (nowMs - this.#size.atMs >= sizeAgeMsMax) {
+    const { writtenBytes } = this.engine;
+    if (writtenBytes !== this.#size.writtenBytes && nowMs - this.#size.atMs >= sizeAgeMsMax) {
       const { bytes } = this.engine.approximateSize({ family: "data", start: new Uint8Array(0) });
-      this.#size = { bytes: bytes + allVersionBytes(this.engine), atMs: nowMs };
+      this.#size = { bytes: bytes + allVersionBytes(this.engine), atMs: nowMs, writtenBytes };
     }
     return this.#size.bytes;
   }

@@ -1,5 +1,5 @@
 import { encode, FieldReader, metaTags } from "#proto";
-import { type Clock, EarliestTimer } from "#runtime";
+import { type Cancel, type Clock, untilNextMultiple } from "#runtime";
 import type { Engine } from "#storage";
 
 /** `[wall clock in ms, [[size in ms, age in ms], …]]` */
@@ -58,7 +58,7 @@ export function readStoredMicros(engine: Pick<Engine, "get">): number | undefine
 export class ClockSteps {
   readonly #engine: Engine;
   readonly #clock: Clock;
-  readonly #timer: EarliestTimer;
+  #cancel: Cancel;
   #steps: Step[];
   /** The wall clock minus the monotonic clock at the last reading. */
   #offsetMs: number;
@@ -69,7 +69,6 @@ export class ClockSteps {
   constructor(engine: Engine, clock: Clock) {
     this.#engine = engine;
     this.#clock = clock;
-    this.#timer = new EarliestTimer(clock, () => this.#tick());
     const nowMs = clock.nowMs();
     const wallMs = clock.wallMicros() / 1_000;
     const stored = readStored(engine);
@@ -77,7 +76,7 @@ export class ClockSteps {
     this.#steps = stored?.steps.map(({ sizeMs, ageMs }) => ({ sizeMs, atMs: nowMs - ageMs })) ?? [];
     const gapMs = wallMs - (stored?.wallMs ?? wallMs);
     if (Math.abs(gapMs) >= gapMsMin) this.#add({ sizeMs: gapMs, atMs: nowMs });
-    this.#timer.schedule(0);
+    this.#cancel = clock.after(0, () => this.#tick());
   }
 
   /**
@@ -93,7 +92,7 @@ export class ClockSteps {
   }
 
   close(): void {
-    this.#timer.close();
+    this.#cancel();
   }
 
   /** @returns the monotonic time */
@@ -117,7 +116,7 @@ export class ClockSteps {
   #tick(): void {
     const nowMs = this.#observe();
     if (nowMs >= this.#storeAtMs) this.#store(nowMs);
-    this.#timer.schedule(observeEveryMs);
+    this.#cancel = this.#clock.after(untilNextMultiple(this.#clock, observeEveryMs), () => this.#tick());
   }
 
   /** A write that is lost or fails only makes the next start count a longer gap, so it needs no sync. */

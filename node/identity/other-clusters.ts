@@ -1,6 +1,6 @@
 import { type Placement, probeClusterIds } from "#placement";
 import { type Address, type ClusterId, noBytes, supportedClusterVersion } from "#proto";
-import type { Cancel, Clock, Logger } from "#runtime";
+import { type Cancel, type Clock, type Logger, untilNextMultiple } from "#runtime";
 import type { Engine } from "#storage";
 import type { JoinExchange, Mesh } from "#transport";
 import { supersedes } from "#transport";
@@ -81,7 +81,7 @@ export class OtherClusters {
       this.#cancelProbe();
       this.#cancelProbe = probeClusterIds(joins, (from, cluster) => this.onCluster(from, cluster));
     }
-    this.#cancel = clock.after(probeMs, () => this.#poll());
+    this.#cancel = clock.after(untilNextMultiple(clock, probeMs), () => this.#poll());
   }
 
   /** An empty packet is enough: the cluster ID in its header is the proof. */

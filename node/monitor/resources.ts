@@ -1,8 +1,10 @@
 import type { ProcessResources } from "#proto";
-import { type Cancel, type Clock, IdleSampler } from "#runtime";
+import { type Cancel, type Clock, IdleSampler, untilNextMultiple } from "#runtime";
 
 /** The period of the timer whose lateness is the delay of the event loop. A shorter stall can go unseen. */
 const probeMs = 50;
+/** The probe of an event loop that is at least this idle shares the wake-ups of a resting node instead. */
+const quiet = { idleShare: 0.75, probeMs: 250 };
 
 export interface Usage
   extends Pick<ProcessResources, "residentBytes" | "heapBytes" | "diskUsedBytes" | "diskFreeBytes"> {
@@ -15,6 +17,8 @@ export class ResourceMeter {
   readonly #clock: Clock;
   readonly #usage: () => Usage;
   readonly #idle: IdleSampler;
+  /** Its periods are those of the probe. */
+  readonly #probedIdle: IdleSampler;
   #cpuMs: number;
   #delays = { count: 0, sumMs: 0, maxMs: 0 };
   #cancel: Cancel = () => {};
@@ -23,6 +27,7 @@ export class ResourceMeter {
     this.#clock = clock;
     this.#usage = usage;
     this.#idle = new IdleSampler(clock);
+    this.#probedIdle = new IdleSampler(clock);
     this.#cpuMs = usage().cpuMs;
     this.#probe();
   }
@@ -48,9 +53,12 @@ export class ResourceMeter {
   }
 
   #probe(): void {
-    const dueMs = this.#clock.nowMs() + probeMs;
-    this.#cancel = this.#clock.after(probeMs, () => {
-      const lateMs = Math.max(0, this.#clock.nowMs() - dueMs);
+    const clock = this.#clock;
+    const nowMs = clock.nowMs();
+    const isQuiet = this.#probedIdle.take(nowMs) >= quiet.idleShare;
+    const delayMs = isQuiet ? untilNextMultiple(clock, quiet.probeMs) : probeMs;
+    this.#cancel = clock.after(delayMs, () => {
+      const lateMs = Math.max(0, clock.nowMs() - nowMs - delayMs);
       const delays = this.#delays;
       delays.count += 1;
       delays.sumMs += lateMs;

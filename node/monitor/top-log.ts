@@ -4,7 +4,7 @@
  */
 import type { KeyRate, LargeValue, TokenRate, TopReport } from "#proto";
 import type { Account, Accounts, KeyInterval, KeyTraffic } from "#router/routing";
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, untilNextMultiple } from "#runtime";
 
 export const topWindowMs = 60_000;
 const intervalMs = 5_000;
@@ -52,7 +52,7 @@ export class TopLog {
   }
 
   start(): Cancel {
-    this.#cancel = this.#clock.after(intervalMs, () => {
+    this.#cancel = this.#clock.after(untilNextMultiple(this.#clock, intervalMs), () => {
       this.#endInterval();
       this.start();
     });

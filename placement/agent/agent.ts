@@ -20,7 +20,7 @@ import {
   tryDecode,
 } from "#proto";
 import type { GroupView } from "#raft/host";
-import type { Cancel } from "#runtime";
+import { type Cancel, untilNextMultiple } from "#runtime";
 import type { RpcResult } from "#transport";
 import type { PlacementDependencies } from "../dependencies.ts";
 import type { PlacementMachine } from "../state/machine.ts";
@@ -269,7 +269,10 @@ export class Agent {
     const reportAgain = this.#reportAgain;
     this.#reportAgain = false;
     if (reportAgain) this.reportSoon();
-    else this.#scheduleReport(reply?.kind === "ok" ? reportIntervalMs : retryMs);
+    else if (reply?.kind !== "ok") this.#scheduleReport(retryMs);
+    // The reports of idle nodes share a wake-up. Those of busy ones are large, and would delay each other.
+    else if (replicas.length > 0) this.#scheduleReport();
+    else this.#scheduleReport(untilNextMultiple(this.#parts.clock, reportIntervalMs));
   }
 
   #decode(from: NodeId, body: Uint8Array): ReportReply | undefined {

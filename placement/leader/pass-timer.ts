@@ -1,4 +1,4 @@
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, untilNextMultiple } from "#runtime";
 import type { Model } from "../model/model.ts";
 import type { PlacementState } from "../state/state.ts";
 
@@ -108,7 +108,7 @@ export class PassTimer {
   }
 
   #tick(): void {
-    this.#cancelTick = this.#options.clock.after(tickMs, () => {
+    this.#cancelTick = this.#options.clock.after(untilNextMultiple(this.#options.clock, tickMs), () => {
       this.#tick();
       if (this.#isDue()) this.#pass();
     });

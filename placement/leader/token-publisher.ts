@@ -11,14 +11,14 @@ import {
   tokenTrustMs,
 } from "#proto";
 import { isQuorum } from "#raft/core";
-import type { Cancel } from "#runtime";
+import { type Cancel, untilNextMultiple } from "#runtime";
 import type { PlacementDependencies } from "../dependencies.ts";
 import type { Model } from "../model/model.ts";
 import type { Command } from "../state/commands.ts";
 import type { TokenRow } from "../state/records.ts";
 import type { PlacementState } from "../state/state.ts";
 
-/** The leader holds a request for this long while the sender's table is current. */
+/** The leader holds a request for up to this long while the sender's table is current. */
 const holdMs = 500;
 const readTimeoutMs = 700;
 /** No response waits for a router that has been silent for this long. */
@@ -78,7 +78,7 @@ export class TokenPublisher {
     this.#termStartMs();
     this.#recordUses(uses);
     if (version !== state()?.tokensVersion) return respond();
-    const cancel = clock.after(holdMs, () => {
+    const cancel = clock.after(untilNextMultiple(clock, holdMs), () => {
       this.#held.delete(respond);
       respond();
     });

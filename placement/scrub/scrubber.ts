@@ -1,5 +1,5 @@
 import { type GroupId, placementGroup, type ReplicaDescriptor } from "#proto";
-import { type Cancel, invariant } from "#runtime";
+import { type Cancel, invariant, untilNextMultiple } from "#runtime";
 import { omitsDamagedEvidence } from "../checkers/sound-copies.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { isVoter, type Model, nameOf } from "../model/model.ts";
@@ -95,7 +95,9 @@ export class Scrubber {
   }
 
   #tick(): void {
-    this.#cancelTick = this.#parts.clock.after(this.#tickMs, () => this.#tick());
+    this.#cancelTick = this.#parts.clock.after(untilNextMultiple(this.#parts.clock, this.#tickMs), () =>
+      this.#tick(),
+    );
     if (this.#isEnabled) this.#verifier.tick();
     this.#advance();
   }

@@ -38,7 +38,10 @@ export const diagnosisSchemas = {
     properties: {
       cpu: { description: "In cores, of all threads", type: "number" },
       loop_busy: { description: "The share of the time in which the event loop was busy", type: "number" },
-      loop_delay_mean_ms: { description: "How late a timer of 50 ms ran", type: "number" },
+      loop_delay_mean_ms: {
+        description: "How late a timer ran: one of 50 ms, or of 250 ms in a quiet process",
+        type: "number",
+      },
       loop_delay_max_ms: { type: "number" },
       resident_bytes: { type: "integer" },
       heap_bytes: { type: "integer" },

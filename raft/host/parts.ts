@@ -117,8 +117,8 @@ export function makeParts(options: HostOptions): HostParts {
   const deferral = new Deferral({ ...base, quiescing });
   const parts = { ...base, ...membership, failover, heartbeats, quiescing, deferral, compactions };
   const streams = { sender, receiver, installs, snapshotDelays };
-  const inbox = new Inbox({ ...parts, ...streams, replicas });
   const ticks = new Ticks({ ...parts, ...streams, lagging, retention, lagLimits });
+  const inbox = new Inbox({ ...parts, ...streams, replicas, ticks });
   const lifecycle = { inbox, ticks, creations, removals, children, takeover, applier };
   const turns = new TurnLoop({ ...parts, ...streams, ...lifecycle });
   return { ...parts, ...streams, ...lifecycle, opener, replicas };

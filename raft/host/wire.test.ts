@@ -217,7 +217,7 @@ it("R141: a heartbeat has the positions of every release, and needs only the fir
   const first = { wallMicros: 1, sinceSyncMs: 2, draining: true };
   const disk = { ailment: "low_space", syncMs: 3, cold: false, writeBytesPerS: 4 } as const;
   const heartbeat = { ...first, ...disk, retainedLogs: [{ group: 5, index: 6 }] };
-  const fields = [1, 2, true, "low_space", 3, false, 4, [[5, 6]], null, null, null, null];
+  const fields = [1, 2, true, "low_space", 3, false, 4, [[5, 6]], null, null, null, null, null, null];
   expect(decode(heartbeatCodec.encode(heartbeat))).toEqual(fields);
   expect(heartbeatCodec.decode(encode(fields.slice(0, 3)))).toEqual(first);
 });

@@ -76,6 +76,12 @@ export class ShardExpiry {
     return this.#mayLackTtls || this.#upcoming.nextMs < Number.POSITIVE_INFINITY;
   }
 
+  /** The time before which `work` has nothing to do, unless a TTL is set or the watermark is raised. */
+  get dueMs(): number {
+    if (this.#isInFlight || this.#mayLackTtls || this.#machine.watermarkMs > 0) return 0;
+    return this.#upcoming.nextMs;
+  }
+
   get needsShare(): boolean {
     return this.#upcoming.needsShare;
   }

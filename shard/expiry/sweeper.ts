@@ -1,13 +1,15 @@
 import type { GroupId } from "#proto";
 import type { GroupView } from "#raft/host";
-import { type Clock, EarliestTimer } from "#runtime";
+import { type Clock, EarliestTimer, untilNextMultiple } from "#runtime";
 import { type Engine, type Fetch, missed } from "#storage";
 import type { ShardObserver, ShardStateMachine } from "../apply/state-machine.ts";
 import { type ExpiryLog, ShardExpiry, type WorkLeft } from "./led-shard.ts";
 import { nodeBytesMin, shardShareBytes, UpcomingExpiries } from "./upcoming.ts";
 
-/** The polling period. It bounds how late a deletion starts, and how long a clock jump goes unnoticed. */
-const pollEveryMs = 250;
+/** The keys that expire within one period share their commands. It bounds how late a deletion starts. */
+const periodMs = 250;
+/** The longest wait for the next expiry. It bounds how long a jump of the wall clock goes unnoticed. */
+const waitMsMax = 2_000;
 /** One work slice (R13). Three times as much idle time follows, so expiry uses a quarter of the thread. */
 const sliceMs = 2;
 const idleRatio = 3;
@@ -35,6 +37,8 @@ export class ExpirySweeper implements ShardObserver {
   /** The end of the idle time after the last slice, in monotonic ms. */
   #restUntilMs = 0;
   readonly #timer: EarliestTimer;
+  /** While a shard is active, a poll follows no later than this. */
+  #nextPollWallMs = 0;
   /** The wall clock minus the monotonic clock at the last reading. */
   #aheadMs: number;
   #ignoreJumpUntilMs = 0;
@@ -91,7 +95,8 @@ export class ExpirySweeper implements ShardObserver {
     const shard = this.#led.get(group);
     if (shard === undefined) return;
     shard.ttlSet(key, expiresMs);
-    this.#activate(shard);
+    if (!this.#active.has(shard)) this.#activate(shard);
+    else if (expiresMs + periodMs <= this.#nextPollWallMs) this.#pollAt(expiresMs);
   }
 
   keysMerged(group: GroupId): void {
@@ -123,9 +128,19 @@ export class ExpirySweeper implements ShardObserver {
   }
 
   #activate(shard: ShardExpiry): void {
-    if (this.#active.has(shard)) return;
+    if (this.#active.has(shard)) return this.#pollAt(0);
     this.#active.add(shard);
     this.#timer.schedule(0);
+  }
+
+  /** Polls at the end of the period in which a time of the wall clock falls, or of the present one. */
+  #pollAt(dueMs: number): void {
+    const wallMs = this.#clock.wallMicros() / 1000;
+    const firstMs = untilNextMultiple(this.#clock, periodMs);
+    const periods = Math.ceil((Math.min(dueMs - wallMs, waitMsMax) - firstMs) / periodMs);
+    const delayMs = firstMs + periodMs * Math.max(0, periods);
+    this.#nextPollWallMs = wallMs + delayMs;
+    this.#timer.schedule(delayMs);
   }
 
   #poll(): void {
@@ -133,8 +148,12 @@ export class ExpirySweeper implements ShardObserver {
     const isMoreLeft = this.#work(startMs, this.#trustedWallMs());
     const tookMs = this.#clock.nowMs() - startMs;
     this.#restUntilMs = this.#clock.nowMs() + tookMs * idleRatio;
-    if (this.#active.size > 0)
-      this.#timer.schedule(isMoreLeft ? Math.max(1, tookMs * idleRatio) : pollEveryMs);
+    if (this.#active.size === 0) return;
+    if (isMoreLeft) this.#timer.schedule(Math.max(1, tookMs * idleRatio));
+    else
+      this.#pollAt(
+        this.#active.values().reduce((ms, { dueMs }) => Math.min(ms, dueMs), Number.POSITIVE_INFINITY),
+      );
   }
 
   /**

@@ -226,6 +226,7 @@ describe("R26: while deletion lags", () => {
     s.split("k150");
     expect(s.stored(1, 2)).toEqual([152, true]);
     s.lead(2, 2);
+    cluster.until("node 3 follows", () => cluster.node(3).host.view(2)?.leaderNode === 2);
     expect([s.get(3, "k000", "stale"), s.get(3, "lock", "stale", 2)]).toEqual(["absent", "absent"]);
     s.order(2, { kind: "freeze", operation: 1, target: 1, expected: s.shard(2).epoch });
     cluster.run(200);

@@ -1,7 +1,9 @@
 // @module-tag slow
 /** A long `advance` skips time, but runs the jobs that fall due and lets workers keep theirs. @module */
-import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
+
+import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import { type Job, Kvorum, type Value, type WorkOptions } from "#client";
+import { SimNode } from "../cluster/sim-node.ts";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 import type { Cluster } from "./test-cluster.ts";
 
@@ -128,6 +130,33 @@ it("skips the time in which no job is due", async () => {
   expect(requests).toBeLessThan(100);
   control.abort();
   await ended;
+});
+
+it("skips a week between the jobs of a schedule in a few pauses, and the worker still sees new jobs", async () => {
+  const ids: string[] = [];
+  await kv.queue("weekly").schedule("tick", 1, { every: "7d" });
+  work("weekly", ({ id }) => ids.push(id.split("@")[0]!));
+  await cluster.advance("1s");
+  const resumes = vi.spyOn(SimNode.prototype, "resume");
+  await cluster.advance("7d");
+  const pauses = resumes.mock.calls.length / cluster.nodes.length;
+  resumes.mockRestore();
+  await kv.queue("weekly").add(1, { id: "later" });
+  await cluster.advance("1s");
+  expect(ids).toEqual(["tick", "later"]);
+  // A worker wakes at least once a day.
+  expect(pauses).toBeLessThan(10);
+});
+
+it("a user's watch has no gap after a day", async () => {
+  const watch = kv.watch({ prefix: "watched/" }, { initial: true, onCompacted: "throw" });
+  const changes = watch[Symbol.asyncIterator]();
+  expect(await changes.next()).toMatchObject({ value: { type: "ready" } });
+  const next = changes.next();
+  await cluster.advance("1d");
+  await kv.put("watched/a", 1);
+  expect(await next).toMatchObject({ value: { type: "put" } });
+  await changes.return?.(undefined);
 });
 
 it("R111: a watch does not take the pause of its own node for an outage of a shard", async () => {

@@ -1,3 +1,4 @@
+import { queueRangeOf } from "#proto";
 import type { BodyStream, HttpResponse } from "./http-server.ts";
 import { type Fetch, requireReal } from "./real-world.ts";
 import type { SimTestNode } from "./test-node.ts";
@@ -6,17 +7,19 @@ import type { TimeDriver } from "./time-driver.ts";
 export interface FetchOptions {
   readonly machines: readonly SimTestNode[];
   readonly time: TimeDriver;
+  /** The open streams, except the watches of queue workers, which read their keys again after a gap. */
+  readonly userStreams: Set<BodyStream>;
   /** The cluster's wall time, in ms since the Unix epoch. */
   readonly wallMs: () => number;
 }
 
 /** Returns a `fetch` that reaches the simulated nodes without a network. */
-export function fetchFrom({ machines, time, wallMs }: FetchOptions): Fetch {
+export function fetchFrom({ machines, time, userStreams, wallMs }: FetchOptions): Fetch {
   return async (input, init) => {
     requireReal("setImmediate");
     const request = new Request(input, init);
     const content = new Uint8Array(await request.arrayBuffer());
-    const { hostname } = new URL(request.url);
+    const { hostname, searchParams } = new URL(request.url);
     const machine = machines.find(({ name }) => name === hostname);
     const server = await machine?.open();
     request.signal.throwIfAborted();
@@ -32,12 +35,23 @@ export function fetchFrom({ machines, time, wallMs }: FetchOptions): Fetch {
       );
       headers.set("date", new Date(wallMs()).toUTCString());
       const isEmpty = request.method === "HEAD" || status === 204 || status === 304;
-      const shown = body instanceof Uint8Array ? body : streamOf(machine, body, time, abandoned);
-      return new Response(isEmpty ? null : shown, { status, headers });
+      if (body instanceof Uint8Array) return new Response(isEmpty ? null : body, { status, headers });
+      if (!isOfWorker(searchParams)) userStreams.add(body);
+      const stopListening = time.listen();
+      const stream = streamOf(machine, body, abandoned, () => {
+        userStreams.delete(body);
+        stopListening();
+      });
+      return new Response(isEmpty ? null : stream, { status, headers });
     } finally {
       end();
     }
   };
+}
+
+function isOfWorker(query: URLSearchParams): boolean {
+  const prefixes = query.getAll("prefix");
+  return prefixes.length > 0 && prefixes.every((prefix) => queueRangeOf(Buffer.from(prefix)) !== undefined);
 }
 
 function responseOf(
@@ -61,14 +75,16 @@ function responseOf(
 
 type Ending = Error | "over";
 
-/** @param abandoned - aborted when the reader cancels the stream, which ends the request */
+/**
+ * @param abandoned - aborted when the reader cancels the stream, which ends the request
+ * @param end - called when the stream has ended for any reason
+ */
 function streamOf(
   machine: SimTestNode,
   parts: BodyStream,
-  time: TimeDriver,
   abandoned: AbortController,
+  end: () => void,
 ): ReadableStream<Uint8Array> {
-  const end = time.listen();
   let isCancelled = false;
   return new ReadableStream({
     start(reader) {

@@ -6,6 +6,7 @@ import { clientOptions } from "./clients.ts";
 import { msOf } from "./duration.ts";
 import { fetchFrom } from "./fetch.ts";
 import type { Simulation } from "./form-cluster.ts";
+import type { BodyStream } from "./http-server.ts";
 import { PausedTime } from "./paused-time.ts";
 import { type Fetch, realWorld } from "./real-world.ts";
 import { SimTestNode } from "./test-node.ts";
@@ -25,7 +26,9 @@ const leadMs = 2_000;
 const stepMs = 100;
 /** Covers floating-point rounding. */
 const toleranceMs = 1e-3;
-/** While a watch is open, paused nodes must resume periodically, because changes are kept for an hour. */
+/**
+ * While a user's watch is open, paused nodes must resume periodically, because changes are kept for an hour.
+ */
 const pauseMsMax = 20 * 60_000;
 /** The tolerance for rounding: the nodes' clocks agree, but times are reported in whole ms. */
 const roundingMs = 5;
@@ -43,6 +46,7 @@ export class Cluster implements TestCluster {
   readonly #time: TimeDriver;
   readonly #pausedTime: PausedTime;
   readonly #workers: Workers;
+  readonly #userStreams = new Set<BodyStream>();
   #clients = 0;
 
   constructor(seed: number, simulation: Simulation, isReal: boolean) {
@@ -61,7 +65,12 @@ export class Cluster implements TestCluster {
     this.nodes = cluster.nodes.map(
       (node) => new SimTestNode({ ...shared, node, random: random.fork(`front ${node.name}`) }),
     );
-    this.fetch = fetchFrom({ machines: this.nodes, time, wallMs: () => clock.wallMicros() / 1_000 });
+    this.fetch = fetchFrom({
+      machines: this.nodes,
+      time,
+      userStreams: this.#userStreams,
+      wallMs: () => clock.wallMicros() / 1_000,
+    });
   }
 
   client(options: Omit<KvorumOptions, "fetch" | "seams"> = {}): Kvorum {
@@ -131,7 +140,7 @@ export class Cluster implements TestCluster {
     // The test may just have added a job.
     workers.noteActivity();
     while (endMs - clock.nowMs() > 2 * simulatedMs) {
-      const limitMs = this.#time.hasOpenStreams ? clock.nowMs() + pauseMsMax : endMs;
+      const limitMs = this.#userStreams.size > 0 ? clock.nowMs() + pauseMsMax : endMs;
       const resumeMs = (): number => Math.min(limitMs, endMs - simulatedMs, workers.nextDueMs - leadMs);
       if (resumeMs() - clock.nowMs() < simulatedMs) {
         await this.#simulate(stepMs);

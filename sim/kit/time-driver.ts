@@ -12,7 +12,6 @@ export interface TimeDriver {
   noteActivity(): void;
   /** Registers an open stream, such as a watch. Returns a function to call when the stream closes. */
   listen(): () => void;
-  readonly hasOpenStreams: boolean;
   /** While the test is idle, keeps time advancing at real speed. Returns a function that ends this. */
   follow(): () => void;
   /** Resolves after `ms` of the cluster's time. */
@@ -70,10 +69,6 @@ export class VirtualTimeDriver implements TimeDriver {
 
   noteActivity(): void {
     this.#activity += 1;
-  }
-
-  get hasOpenStreams(): boolean {
-    return this.#listening > 0;
   }
 
   listen(): () => void {
@@ -162,7 +157,6 @@ export class RealTimeDriver implements TimeDriver {
   #zeroMs: number;
   /** The number of waiting callers and open streams. */
   #others = 0;
-  #listening = 0;
   #isRunning = false;
   #isStopped = false;
 
@@ -187,16 +181,7 @@ export class RealTimeDriver implements TimeDriver {
   }
 
   listen(): () => void {
-    const end = this.begin();
-    this.#listening += 1;
-    return once(() => {
-      this.#listening -= 1;
-      end();
-    });
-  }
-
-  get hasOpenStreams(): boolean {
-    return this.#listening > 0;
+    return this.begin();
   }
 
   pass(ms: number): Promise<void> {

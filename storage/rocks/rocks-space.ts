@@ -25,9 +25,7 @@ export function spaceReporter(db: RocksDatabase, options: SpaceOptions): () => D
     const fileBytes = db.columns[family].property("rocksdb.live-blob-file-size");
     return fileBytes === 0 ? 0 : Math.min(fileBytes, liveBytes(family));
   };
-  return () => {
-    const space = spaceOf(path);
-    if (!db.isOpen) return space;
+  const marginOf = (space: DiskSpace): number => {
     const tableBytes = db.sumOf("rocksdb.live-sst-files-size");
     const blobBytes = db.sumOf("rocksdb.live-blob-file-size");
     const userBlobBytes = liveBlobBytes("data") + liveBlobBytes("meta");
@@ -41,6 +39,17 @@ export function spaceReporter(db: RocksDatabase, options: SpaceOptions): () => D
         "the free-space margin is smaller than compactions may need; enlarge the disk, and restart the node",
       );
     }
-    return { ...space, marginBytes, diskId };
+    return marginBytes;
+  };
+  let last = { freeBytes: -1, sequence: -1, marginBytes: 0 };
+  return () => {
+    const space = spaceOf(path);
+    if (!db.isOpen) return space;
+    const { freeBytes } = space;
+    const { sequence } = db.chain;
+    // The margin takes a dozen calls of the library, and only a write or a change of the files can move it.
+    if (freeBytes !== last.freeBytes || sequence !== last.sequence)
+      last = { freeBytes, sequence, marginBytes: marginOf(space) };
+    return { ...space, marginBytes: last.marginBytes, diskId };
   };
 }

@@ -66,8 +66,12 @@ export class Lane {
     return link;
   }
 
-  links(): IterableIterator<Link> {
+  links(): MapIterator<Link> {
     return this.#links.values();
+  }
+
+  get hasBytesInFlight(): boolean {
+    return this.links().some(({ inFlightBytes }) => inFlightBytes > 0);
   }
 
   markDirty(link: Link): void {

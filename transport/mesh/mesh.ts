@@ -1,6 +1,21 @@
 import type { Address, BootId, ClusterId } from "#proto";
-import { type Cancel, type Clock, invariant, type Logger, reportException } from "#runtime";
-import type { Channel, Priority, Sender, SendResult, Transport, TransportEvent } from "../transport.ts";
+import {
+  type Cancel,
+  type Clock,
+  invariant,
+  type Logger,
+  reportException,
+  untilNextMultiple,
+} from "#runtime";
+import {
+  type Channel,
+  type Priority,
+  restFactor,
+  type Sender,
+  type SendResult,
+  type Transport,
+  type TransportEvent,
+} from "../transport.ts";
 import type { Wire } from "../wire.ts";
 import { Lane } from "./lane.ts";
 import { defaultLimits, type TransportLimits } from "./limits.ts";
@@ -87,7 +102,8 @@ export class Mesh implements Transport {
   #heartbeatPeers: ReadonlySet<Address> = new Set();
   #heartbeatBody: () => Uint8Array | undefined = () => undefined;
   #heartbeatCount = 0;
-  #cancelHeartbeat: Cancel;
+  #isResting = false;
+  #cancelHeartbeat: Cancel = () => {};
   readonly #flushHooks: (() => void)[] = [];
   #local: { readonly channel: Channel; readonly body: Uint8Array }[] = [];
   /** An automatic flush is scheduled. It also delivers the messages that this node sent to itself. */
@@ -113,7 +129,7 @@ export class Mesh implements Transport {
     this.#bulk = options.bulkWire === undefined ? this.#main : this.#lane("bulk", options.bulkWire);
     this.#lanes = this.#bulk === this.#main ? [this.#main] : [this.#main, this.#bulk];
     for (const lane of this.#lanes) this.#start(lane);
-    this.#cancelHeartbeat = this.#clock.after(this.#heartbeatMs, () => this.#onHeartbeatTimer());
+    this.#scheduleHeartbeat();
   }
 
   get maxMessageBytes(): number {
@@ -248,8 +264,17 @@ export class Mesh implements Transport {
   }
 
   heartbeat(peers: readonly Address[], body: () => Uint8Array | undefined): void {
+    const hadPeers = this.#heartbeatPeers.size > 0;
     this.#heartbeatPeers = new Set(peers.filter((peer) => peer !== this.self));
     this.#heartbeatBody = body;
+    if (!hadPeers && !this.#closed) this.#scheduleHeartbeat();
+    this.#sendHeartbeats();
+  }
+
+  setResting(isResting: boolean): void {
+    this.#isResting = isResting;
+    if (isResting || this.#closed) return;
+    this.#scheduleHeartbeat();
     this.#sendHeartbeats();
   }
 
@@ -458,6 +483,7 @@ export class Mesh implements Transport {
     const doubt = this.#peers.noResponders(address, nowMs, wire.epoch, nowMs - connectedAtMs);
     if (doubt === undefined) return;
     if (doubt.reports === 1) {
+      this.#emit({ kind: "peer_doubted", address });
       this.#clock.after(doubt.waitMs / 2, () => this.#probe(address, doubt));
       this.#clock.after(doubt.waitMs, () => {
         doubt.isDue = true;
@@ -486,11 +512,19 @@ export class Mesh implements Transport {
 
   // ---- Heartbeats
 
+  /** A stall causes one late heartbeat, rather than one for each that was missed (R15). */
+  #scheduleHeartbeat(): void {
+    const isIdle = this.#heartbeatPeers.size === 0 && !this.#lanes.some((lane) => lane.hasBytesInFlight);
+    const intervalMs = this.#heartbeatMs * (this.#isResting || isIdle ? restFactor : 1);
+    this.#cancelHeartbeat();
+    this.#cancelHeartbeat = this.#clock.after(untilNextMultiple(this.#clock, intervalMs), () =>
+      this.#onHeartbeatTimer(),
+    );
+  }
+
   #onHeartbeatTimer(): void {
     if (this.#closed) return;
-    // Scheduled from now, so that a stall causes one late heartbeat rather than one for each that was missed
-    // (R15).
-    this.#cancelHeartbeat = this.#clock.after(this.#heartbeatMs, () => this.#onHeartbeatTimer());
+    this.#scheduleHeartbeat();
     const suppressed = !this.#sendHeartbeats() && this.#heartbeatPeers.size > 0;
     for (const lane of this.#lanes) {
       if (!lane.wire.connected || suppressed) continue;

@@ -25,6 +25,8 @@ export interface NatsServer {
   readonly url: string;
   /** The server's process id; undefined while the server is not running. */
   readonly pid: number | undefined;
+  /** Resolves once the server is not running. */
+  exited(): Promise<void>;
   /** Sends SIGKILL and resolves once the process has exited. */
   kill(): Promise<void>;
   /** SIGSTOP freezes the server and its connections until SIGCONT. */
@@ -126,6 +128,11 @@ class NatsServerProcess implements NatsServer {
 
   get pid(): number | undefined {
     return this.#child?.pid;
+  }
+
+  async exited(): Promise<void> {
+    const child = this.#child;
+    if (child !== undefined) await new Promise((resolve) => child.once("exit", resolve));
   }
 
   async restart(): Promise<void> {

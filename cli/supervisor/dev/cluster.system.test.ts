@@ -1,6 +1,6 @@
 // @module-tag slow
 import { type ChildProcess, spawn } from "node:child_process";
-import { EventEmitter } from "node:events";
+import { EventEmitter, once } from "node:events";
 import {
   chmodSync,
   existsSync,
@@ -67,6 +67,9 @@ function startNats({
   natsProcess = spawn("sleep", ["1000"]);
   return Promise.resolve({
     url: "nats://127.0.0.1:1",
+    async exited() {
+      if (this.pid !== undefined) await once(natsProcess, "exit");
+    },
     get pid() {
       return natsProcess.exitCode === null && natsProcess.signalCode === null ? natsProcess.pid : undefined;
     },

@@ -48,7 +48,7 @@ export interface DevDependencies extends Launcher, NatsDependencies {
 }
 
 const stopSignals = ["SIGINT", "SIGTERM", "SIGHUP"];
-const requestPollMs = 250;
+const requestPollMs = 1_000;
 const waitingNoteMs = 30_000;
 /** A clean shutdown takes at most nine seconds. */
 const nodeStopLimitMs = 9500;

@@ -5,7 +5,7 @@ import { natsFolder, natsTokenPath, writeSecret } from "./data.ts";
 import { DevFailure } from "./failure.ts";
 
 /** A nats-server that can be restarted on the same port, and that never outlives this process. */
-export type ManagedNats = Pick<NatsServer, "url" | "pid" | "restart" | "stop">;
+export type ManagedNats = Pick<NatsServer, "url" | "pid" | "exited" | "restart" | "stop">;
 
 export interface NatsDependencies {
   readonly startNats: (options: {
@@ -19,7 +19,6 @@ export interface NatsDependencies {
 
 /** nats-server and the nodes must agree on this limit (R28). */
 export const maxPendingBytes: number = 256 * 2 ** 20;
-const pollMs = 100;
 
 /** The NATS server of a dev cluster. */
 export class DevNats {
@@ -53,12 +52,12 @@ export class DevNats {
     return this.#server.url;
   }
 
-  /** Reports the server's exit, and may restart it. It polls, because `ManagedNats` has no exit event. */
+  /** Reports the server's exit, and may restart it. */
   watch({ restart }: { readonly restart: boolean }): void {
-    this.#later(pollMs, () => {
-      if (this.#server.pid !== undefined) return this.watch({ restart });
+    void this.#server.exited().then(() => {
+      if (!this.#isWatching) return;
       this.#print("nats-server exited");
-      if (restart) this.#later(restartBackoff.minMs, () => void this.#restart());
+      if (restart) this.#timer = setTimeout(() => void this.#restart(), restartBackoff.minMs);
     });
   }
 
@@ -79,9 +78,5 @@ export class DevNats {
       this.#print(error instanceof Error ? error.message : String(error));
     }
     this.watch({ restart: true });
-  }
-
-  #later(delayMs: number, run: () => void): void {
-    if (this.#isWatching) this.#timer = setTimeout(run, delayMs);
   }
 }

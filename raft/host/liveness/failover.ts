@@ -204,10 +204,16 @@ export class Failover {
     return this.#campaigns.some((campaign) => campaign.ticksLeft <= 0);
   }
 
-  tickCampaigns(): void {
+  /** Whether a campaign or a request waits for ticks. */
+  get isBusy(): boolean {
+    return this.#campaigns.length > 0 || this.queue.isBusy || this.requests.anyWaiting;
+  }
+
+  /** @param lateMs - the time since the tick was due */
+  tickCampaigns(lateMs: number): void {
     for (const campaign of this.#campaigns) campaign.ticksLeft -= 1;
     this.queue.tick();
-    this.requests.tick();
+    this.requests.tick(lateMs);
   }
 
   /** Starts the campaigns that are due, up to `campaignsPerTick`. */

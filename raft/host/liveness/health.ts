@@ -49,7 +49,6 @@ export class Health {
   #syncMs: number | undefined;
   #spaceAtMs = Number.NEGATIVE_INFINITY;
   #syncsAtMs: number;
-  #checkedAtMs: number | undefined;
   /** The most by which a check has been late, beyond one tick, since the last sample of the syncs. */
   #stallMs = 0;
   /** Since when the store has accepted almost no writes, unlike those of most peers. */
@@ -110,10 +109,12 @@ export class Health {
 
   /**
    * Runs on every tick.
+   * @param lateMs - the time since the tick was due
    * @returns whether `ailment` changed, or the node became slow or recovered
    */
-  check(): boolean {
+  check(lateMs: number): boolean {
     const nowMs = this.#parts.clock.nowMs();
+    this.#stallMs = Math.max(this.#stallMs, lateMs - this.#parts.timing.tickMs);
     const hasDiskChanged = this.#checkDisk(nowMs);
     return this.#checkRoundTrips(nowMs) || hasDiskChanged;
   }
@@ -134,10 +135,8 @@ export class Health {
   }
 
   #checkDisk(nowMs: number): boolean {
-    const { timing, engine, writer, logger } = this.#parts;
+    const { engine, writer, logger } = this.#parts;
     const before = this.ailment;
-    this.#stallMs = Math.max(this.#stallMs, nowMs - (this.#checkedAtMs ?? nowMs) - 2 * timing.tickMs);
-    this.#checkedAtMs = nowMs;
     this.#followTier();
     this.#checkDebt(nowMs);
     if (nowMs - this.#spaceAtMs >= this.#spaceEveryMs) {

@@ -25,6 +25,10 @@ const records = {
     roundTrips: "RoundTripReport | undefined",
     /** The node is much slower than its peers (R39). */
     isSlow: "boolean | undefined",
+    /** The node has no work, so its peers may send heartbeats less often (R143). */
+    isResting: "boolean | undefined",
+    /** Its next heartbeat follows after the longer interval of a rest. */
+    isSparse: "boolean | undefined",
   },
   /** A lagging follower of `group` needs the entries after `index` (R9). */
   RetainedLog: { group: "uint", index: "uint" },
@@ -50,7 +54,7 @@ export type RetainedLog = TypeOf<Schema, "RetainedLog">;
 export type Echo = TypeOf<Schema, "Echo">;
 export type RoundTripReport = TypeOf<Schema, "RoundTripReport">;
 /** The fields of a heartbeat that measure round trips. */
-export type RoundTripFields = Pick<Heartbeat, "sentMs" | "echoes">;
+export type RoundTripFields = Pick<Heartbeat, "sentMs" | "echoes" | "isSparse">;
 
 export const heartbeatCodec: Codec<Heartbeat> = codecOf(schema, "Heartbeat");
 

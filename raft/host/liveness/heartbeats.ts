@@ -67,6 +67,7 @@ export class Heartbeats {
       ...this.#parts.liveness.nextRoundTripFields(),
       roundTrips,
       isSlow: slowness !== undefined,
+      isResting: this.#parts.liveness.isResting,
     });
   }
 }

@@ -40,6 +40,9 @@ export class Liveness {
   /** The logs that each peer has announced since the last call of `takeRetainedLogs`. */
   readonly #retainedLogs: Map<NodeId, readonly RetainedLog[]> = new Map();
   readonly #roundTrips: RoundTrips;
+  #isResting = false;
+  /** This node and all its peers rest, so its heartbeats have the longer interval. */
+  #isSparse = false;
 
   constructor(self: NodeId, clock: Clock, transport: Transport, timing: HostTiming) {
     this.#roundTrips = new RoundTrips(self, timing.heartbeatMs);
@@ -64,7 +67,40 @@ export class Liveness {
       this.#writeRates.delete(node);
       this.#roundTrips.forget(node);
     }
+    this.#followPeers();
     this.#transport.heartbeat([...peers].map(addressOf), body);
+  }
+
+  /** Whether this node has no work (R143). */
+  get isResting(): boolean {
+    return this.#isResting;
+  }
+
+  beginRest(): void {
+    this.#isResting = true;
+    this.#followPeers();
+  }
+
+  /** The peers get a heartbeat at once, so that they restore their intervals too. */
+  endRest(): void {
+    this.#isResting = false;
+    this.#isSparse = false;
+    this.#transport.setResting(false);
+  }
+
+  #followPeers(): void {
+    const isSparse =
+      this.#isResting && this.#peers.values().every((node) => this.#heartbeats.get(node)?.isResting === true);
+    if (isSparse === this.#isSparse) return;
+    this.#isSparse = isSparse;
+    this.#transport.setResting(isSparse);
+  }
+
+  /** Whether no peer is suspected, or can become so within this time. */
+  arePeersLiveFor(ms: number): boolean {
+    const sinceMs = this.#clock.nowMs() + ms - this.#timing.electionMinMs;
+    const isRecent = (node: NodeId): boolean => (this.lastHeartbeatMs(node) ?? sinceMs) > sinceMs;
+    return !this.anySuspected && this.#peers.values().every(isRecent);
   }
 
   /** Ignores nodes that are not peers: their heartbeats would not be refreshed and would go stale. */
@@ -79,6 +115,7 @@ export class Liveness {
     else this.#writeRates.set(node, heartbeat.writeBytesPerS);
     const { retainedLogs = [] } = heartbeat;
     if (retainedLogs.length > 0) this.#retainedLogs.set(node, retainedLogs);
+    if (this.#isSparse !== (heartbeat.isResting === true)) this.#followPeers();
   }
 
   takeRetainedLogs(): readonly RetainedLog[] {
@@ -141,7 +178,11 @@ export class Liveness {
   /** The fields by which the next heartbeat measures round trips. */
   nextRoundTripFields(): RoundTripFields {
     const nowMs = this.#clock.nowMs();
-    return { sentMs: Math.floor(nowMs), echoes: this.#roundTrips.nextEchoes(nowMs) };
+    return {
+      sentMs: Math.floor(nowMs),
+      echoes: this.#roundTrips.nextEchoes(nowMs),
+      isSparse: this.#isSparse,
+    };
   }
 
   /** Ends a window of round trips, and returns those to the peers of one tier. */

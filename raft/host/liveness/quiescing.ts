@@ -117,6 +117,11 @@ export class Quiescing {
     return this.#parts.liveness.isLive(group.leaderNode);
   }
 
+  /** Whether a quiesced group confirms a read. */
+  get isReading(): boolean {
+    return this.#reading.admitted.size > 0;
+  }
+
   /** Queues a linearizable read. It wakes only a group that needs an election. */
   enqueueRead(group: Group): void {
     this.#reading.enter(group, this.#read);

@@ -27,7 +27,6 @@ export class RequestWindow {
   readonly #parts: RequestWindowParts;
   readonly #window: AdmissionWindow;
   #share = shareMin;
-  #tickedAtMs = Number.POSITIVE_INFINITY;
   #halvedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: RequestWindowParts) {
@@ -67,11 +66,10 @@ export class RequestWindow {
     this.#window.settle(group);
   }
 
-  tick(): void {
+  tick(lateMs: number): void {
     const { clock, timing } = this.#parts;
     const nowMs = clock.nowMs();
-    const isLate = nowMs - this.#tickedAtMs > 2 * timing.tickMs;
-    this.#tickedAtMs = nowMs;
+    const isLate = lateMs > timing.tickMs;
     this.#window.sweep(nowMs);
     if (!this.anyWaiting) return;
     if (!isLate) this.#share = Math.min(1, this.#share + shareStep);

@@ -24,11 +24,40 @@ it("R39: a round trip excludes the wait for the peer's next heartbeat, and the o
   expect([...one.takeWindow()]).toEqual([]);
 });
 
+it.each([
+  { isSparse: true, lateMs: 10 },
+  { isSparse: false, lateMs: 160 },
+])(
+  "R143: a heartbeat 260 ms after one with isSparse $isSparse is $lateMs ms late",
+  ({ isSparse, lateMs }) => {
+    const one = new RoundTrips(1, 100);
+    one.onHeartbeat(2, { sentMs: 0, isSparse }, 0);
+    one.onHeartbeat(2, { sentMs: 260, echoes: [{ node: 1, sentMs: 259 }] }, 260);
+    expect([...one.takeWindow()]).toEqual([[2, lateMs]]);
+  },
+);
+
 it("R11: the fields of round trips keep their positions in a heartbeat", () => {
   const old = { wallMicros: 1, sinceSyncMs: 2, draining: false, retainedLogs: [] };
   const roundTrips = { recentMs: 6, historyMs: 7 };
-  const heartbeat = { ...old, sentMs: 3, echoes: [{ node: 4, sentMs: 5 }], roundTrips, isSlow: true };
+  const states = { isSlow: true, isResting: true, isSparse: false };
+  const heartbeat = { ...old, sentMs: 3, echoes: [{ node: 4, sentMs: 5 }], roundTrips, ...states };
   const body = heartbeatCodec.encode(heartbeat);
-  expect(decode(body)).toEqual([1, 2, false, null, null, null, null, [], 3, [[4, 5]], [6, 7], true]);
+  expect(decode(body)).toEqual([
+    1,
+    2,
+    false,
+    null,
+    null,
+    null,
+    null,
+    [],
+    3,
+    [[4, 5]],
+    [6, 7],
+    true,
+    true,
+    false,
+  ]);
   expect(heartbeatCodec.decode(body)).toEqual(heartbeat);
 });

@@ -1,4 +1,5 @@
 import type { NodeId } from "#proto";
+import { restFactor } from "#transport";
 import type { Echo, RoundTripFields } from "./heartbeat-payload.ts";
 
 /** All peers receive the same heartbeat, so they take turns, and its size does not grow with their number. */
@@ -16,6 +17,8 @@ interface Peer {
   /** The `sentMs` of its latest heartbeat. */
   sentMs: number;
   receivedMs: number;
+  /** The time within which its next heartbeat is due. */
+  intervalMs: number;
   /** The round trip of its latest echo. */
   echoedMs: number | undefined;
   samples: Sample[];
@@ -37,18 +40,27 @@ export class RoundTrips {
     this.#heartbeatMs = heartbeatMs;
   }
 
-  onHeartbeat(node: NodeId, { sentMs, echoes }: RoundTripFields, nowMs: number): void {
+  onHeartbeat(node: NodeId, { sentMs, echoes, isSparse }: RoundTripFields, nowMs: number): void {
     if (sentMs === undefined) return this.forget(node);
-    const peer = this.#peers.get(node) ?? { sentMs, receivedMs: nowMs, echoedMs: undefined, samples: [] };
+    const intervalMs = this.#heartbeatMs * (isSparse === true ? restFactor : 1);
+    const peer = this.#peers.get(node) ?? {
+      sentMs,
+      receivedMs: nowMs,
+      intervalMs,
+      echoedMs: undefined,
+      samples: [],
+    };
     this.#peers.set(node, peer);
     const spanMs = nowMs - peer.receivedMs;
+    const lateMs = spanMs - peer.intervalMs;
+    peer.intervalMs = intervalMs;
     peer.sentMs = sentMs;
     peer.receivedMs = nowMs;
     const echo = echoes?.find((one) => one.node === this.#self);
     // Clock drift can make the difference negative, and so can an echo for this node's previous process.
     if (echo !== undefined) peer.echoedMs = Math.max(0, nowMs - echo.sentMs);
     if (peer.echoedMs === undefined) return;
-    peer.samples.push({ roundTripMs: Math.max(peer.echoedMs, spanMs - this.#heartbeatMs), spanMs });
+    peer.samples.push({ roundTripMs: Math.max(peer.echoedMs, lateMs), spanMs });
   }
 
   forget(node: NodeId): void {
@@ -69,9 +81,9 @@ export class RoundTrips {
       this.#peers.delete(node);
       this.#peers.set(node, peer);
     }
-    return due.map(([node, { sentMs, receivedMs }]) => ({
+    return due.map(([node, { sentMs, receivedMs, intervalMs }]) => ({
       node,
-      sentMs: Math.floor(sentMs + Math.min(nowMs - receivedMs, this.#heartbeatMs)),
+      sentMs: Math.floor(sentMs + Math.min(nowMs - receivedMs, intervalMs)),
     }));
   }
 

@@ -61,6 +61,10 @@ export class WakeQueue {
     });
   }
 
+  get isBusy(): boolean {
+    return this.#elections.size > 0 || this.#window.anyWaiting;
+  }
+
   /** Runs `wake` now if the window has space, and otherwise when the group is admitted. */
   wake(group: Group, wake: Start): void {
     this.#window.enter(group, wake);

@@ -231,6 +231,10 @@ export class SnapshotReceiver {
     }
   }
 
+  get isReceiving(): boolean {
+    return this.#streams.size > 0;
+  }
+
   #ackProgress(stream: Stream): void {
     if (this.#lastStored(stream) > stream.acked) this.#ack(stream);
   }

@@ -179,6 +179,10 @@ export class SnapshotSender {
     this.resume();
   }
 
+  get isSending(): boolean {
+    return this.#sending.size > 0;
+  }
+
   resume(): void {
     for (const sending of [...this.#sending.values()]) {
       const before = sending.sequence;

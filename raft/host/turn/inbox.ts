@@ -20,6 +20,7 @@ import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
 import { type BulkMessage, bulkCodec } from "../snapshots/wire.ts";
 import type { Deferral } from "./deferral.ts";
+import type { Ticks } from "./ticks.ts";
 import { validateMessage } from "./validate-message.ts";
 
 interface Incoming {
@@ -44,6 +45,7 @@ interface InboxParts {
   readonly failover: Failover;
   readonly quiescing: Quiescing;
   readonly deferral: Deferral;
+  readonly ticks: Ticks;
   readonly removed: RemovedMembers;
   readonly sender: SnapshotSender;
   readonly receiver: SnapshotReceiver;
@@ -185,6 +187,8 @@ export class Inbox {
     if (event.kind === "disconnected") return;
     if (event.kind === "connected") return this.#probe(() => true);
     if (event.kind === "peer_reconnected") return this.#probe((node) => node === nodeOf(event.address));
+    // The other peers then send heartbeats too, and find an absent node as soon as this one does (R143).
+    if (event.kind === "peer_doubted") return this.#parts.ticks.wake();
     if (event.kind === "peer_absent") return failover.addressAbsent(event.address);
     const node = nodeOf(event.peer.address);
     if (node !== undefined) failover.nodeRestarted(node, event.peer.boot);

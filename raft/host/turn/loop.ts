@@ -139,6 +139,7 @@ export class TurnLoop {
     if (failStop.stopped) return;
     outbox.flush();
     transport.flush();
+    this.#parts.ticks.wakeForWork();
     if (scheduler.anyDue || this.#hasInputs) this.schedule();
   }
 

@@ -1,4 +1,5 @@
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, untilNextMultiple } from "#runtime";
+import { restFactor } from "#transport";
 import type { LagLimits } from "../catch-up/lag-limits.ts";
 import type { LaggingFollowers } from "../catch-up/lagging-followers.ts";
 import type { LogRetention } from "../catch-up/log-retention.ts";
@@ -8,6 +9,7 @@ import type { Scheduler } from "../group/scheduler.ts";
 import type { Failover } from "../liveness/failover.ts";
 import type { Health } from "../liveness/health.ts";
 import type { Heartbeats } from "../liveness/heartbeats.ts";
+import type { Liveness } from "../liveness/liveness.ts";
 import type { Quiescing } from "../liveness/quiescing.ts";
 import type { ConfChanges } from "../membership/conf-changes.ts";
 import type { GroupDiskSpace } from "../membership/disk-space.ts";
@@ -17,6 +19,8 @@ import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
 
 const housekeepingEveryMs = 1000;
+/** A node rests after this many ticks without work. */
+const idleTicksMin = 40;
 
 interface TickParts {
   readonly clock: Clock;
@@ -26,6 +30,7 @@ interface TickParts {
   readonly receiver: SnapshotReceiver;
   readonly failover: Failover;
   readonly health: Health;
+  readonly liveness: Liveness;
   readonly quiescing: Quiescing;
   readonly heartbeats: Heartbeats;
   readonly confChanges: ConfChanges;
@@ -37,50 +42,102 @@ interface TickParts {
   readonly lagLimits: LagLimits;
 }
 
-/** Periodic work. The timer only sets a flag; the turn evaluates timeouts after the socket poll (R15). */
+/**
+ * Periodic work. The timer only sets a flag; the turn evaluates timeouts after the socket poll (R15). A node
+ * without work *rests*: it only checks its peers and its disk, in the wake-up of each heartbeat (R143).
+ */
 export class Ticks {
   readonly #parts: TickParts;
-  #due = false;
+  readonly #restMs: number;
+  /**
+   * The last tick before a rest. Ticks resume in its phase: followers that ticked from their common wake-up
+   * would split their votes.
+   */
+  #phaseMs = 0;
+  /** When the tick that has not run yet was due. */
+  #dueMs: number | undefined;
   #count = 0;
+  #idleTicks = 0;
   #lastHousekeepingMs = 0;
+  #isStopped = false;
   #cancel: Cancel = () => {};
 
   constructor(parts: TickParts) {
     this.#parts = parts;
+    this.#restMs = restFactor * parts.timing.heartbeatMs;
   }
 
   start(): void {
-    const { clock, timing, scheduler } = this.#parts;
-    this.#cancel = clock.after(timing.tickMs, () => {
-      this.#due = true;
-      this.start();
-      scheduler.schedule();
-    });
+    this.#schedule(this.#parts.timing.tickMs);
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.#cancel();
   }
 
   get isDue(): boolean {
-    return this.#due;
+    return this.#dueMs !== undefined;
+  }
+
+  /** Ends or postpones a rest if anything needs ticks. Each turn calls it. */
+  wakeForWork(): void {
+    const { scheduler, quiescing, failover, sender, receiver, lagging } = this.#parts;
+    const hasGroups = scheduler.active.size > 0 || quiescing.isReading || lagging.groups.size > 0;
+    if (hasGroups || failover.isBusy || sender.isSending || receiver.isReceiving) this.wake();
+  }
+
+  wake(): void {
+    const { clock, liveness, timing } = this.#parts;
+    this.#idleTicks = 0;
+    if (!liveness.isResting || this.#isStopped) return;
+    liveness.endRest();
+    this.#cancel();
+    this.#schedule(timing.tickMs - ((clock.nowMs() - this.#phaseMs) % timing.tickMs));
+  }
+
+  #schedule(delayMs: number): void {
+    const { clock } = this.#parts;
+    const dueMs = clock.nowMs() + delayMs;
+    this.#cancel = clock.after(delayMs, () => this.#onTimer(dueMs));
+  }
+
+  #onTimer(dueMs: number): void {
+    const { clock, liveness, scheduler, timing } = this.#parts;
+    this.#dueMs ??= dueMs;
+    this.#schedule(liveness.isResting ? untilNextMultiple(clock, this.#restMs) : timing.tickMs);
+    scheduler.schedule();
+  }
+
+  /** A peer that may be suspected before the next check needs the usual ticks, or it would be found late. */
+  #restIfIdle(): void {
+    const { clock, liveness, timing } = this.#parts;
+    this.#idleTicks += 1;
+    if (this.#idleTicks < idleTicksMin) return;
+    if (!liveness.arePeersLiveFor(this.#restMs + timing.tickMs / 2)) this.wake();
+    else if (!liveness.isResting) {
+      this.#phaseMs = clock.nowMs();
+      liveness.beginRest();
+    }
   }
 
   /** Runs in a turn, after the received messages have been stepped. */
   run(): void {
-    this.#due = false;
     const { clock, scheduler, sender, failover, quiescing, heartbeats, health, transfers, diskSpace } =
       this.#parts;
     const nowMs = clock.nowMs();
+    const lateMs = nowMs - (this.#dueMs ?? nowMs);
+    this.#dueMs = undefined;
+    this.#restIfIdle();
     sender.tick();
     this.#parts.receiver.tick(nowMs);
-    if (health.check()) {
+    if (health.check(lateMs)) {
       // Notify peers at once; otherwise they could transfer leaderships back.
       heartbeats.refresh();
       transfers.transferAll();
     }
     failover.checkPeers();
-    failover.tickCampaigns();
+    failover.tickCampaigns(lateMs);
     quiescing.retryReads(nowMs);
     this.#parts.lagging.tick(nowMs);
     this.#parts.retention.tick(nowMs);
