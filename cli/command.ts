@@ -39,6 +39,8 @@ export interface Io {
   useAsLog?(): void;
   /** Collects garbage sooner, so that the memory of a long stream stays near its live size. */
   limitHeapGrowth?(): Promise<void>;
+  /** For a command that runs for long, and does the same little work again and again. */
+  keepCodeOptimised?(): Promise<void>;
 }
 
 /** The input of a command. */

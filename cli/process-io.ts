@@ -32,6 +32,7 @@ export function processIo(): Io {
     ask,
     readFile: (path) => readFile(path),
     limitHeapGrowth: async () => (await import("./machine/heap.ts")).sizeHeapForStream(),
+    keepCodeOptimised: async () => (await import("./machine/compiler.ts")).keepCodeOptimised(),
     onStop(run) {
       // One Ctrl-C may arrive twice: from the terminal, and forwarded by npm or timeout.
       for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, run);

@@ -321,6 +321,7 @@ describe("time, randomness and I/O (R37)", () => {
 it("only the listed files of the product change V8's flags", () => {
   const sources = files.filter((file) => !testing.test(file) && !/^(test|bench)\/|\/testing\//.test(file));
   expect(sources.filter((file) => read(file).includes("setFlagsFromString")).toSorted()).toEqual([
+    "cli/machine/compiler.ts",
     "cli/machine/heap.ts",
   ]);
 });

@@ -46,8 +46,16 @@ export function luaThread() {
 async function writeBundle(entry, file, output) {
   const code = await bundle(entry, output, [moduleUrls(dirname(file))]);
   mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, code);
+  writeFileSync(file, escapeWideCharacters(code));
   return file;
+}
+
+/**
+ * V8 keeps a script's text in memory, with two bytes for every character if any one needs them.
+ * @param {string} code - without comments and raw templates that have such characters
+ */
+function escapeWideCharacters(code) {
+  return code.replace(/[\u0100-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
 
 /**

@@ -16,6 +16,7 @@ const dayMs = 86_400_000;
 export const followCluster: Run = async (context) => {
   const { args, values, io } = context;
   await io.limitHeapGrowth?.();
+  await io.keepCodeOptimised?.();
   io.useAsLog?.();
   const keepMs = values.get(keep);
   const options: ArchiverOptions = {

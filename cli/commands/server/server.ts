@@ -21,6 +21,7 @@ import type { Setting } from "../../args/setting.ts";
 import { isLoopback, pair, UsageError, type Values } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { keepCodeOptimised } from "../../machine/compiler.ts";
 import { processCpu } from "../../machine/cpu.ts";
 import { sizeHeapForServer } from "../../machine/heap.ts";
 import { defaultMemoryBytes, machineMemory } from "../../machine/memory.ts";
@@ -219,6 +220,7 @@ function serve(
       flushCompileCache();
       // After the change of a flag, V8 rejects all code caches, including those of Node's own modules.
       sizeHeapForServer(options.memoryBytes);
+      keepCodeOptimised();
       const announce = (): void => void pipe?.write("started\n");
       const running = await start(server, announce);
       announce();
