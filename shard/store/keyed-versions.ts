@@ -16,8 +16,8 @@ export interface Chain {
 }
 
 /** The versions that a budget has allowed, and whether it has ended before their range did. */
-export interface KeyedPage {
-  readonly versions: KeyedVersion[];
+export interface VersionPage<Saved> {
+  readonly versions: readonly Saved[];
   readonly isCut: boolean;
 }
 
@@ -38,16 +38,16 @@ export class KeyedVersions {
     return row && value && new KeyedVersion(row, value);
   }
 
-  ofChain(chain: Chain, budget: Budget): KeyedPage {
+  ofChain(chain: Chain, budget: Budget): VersionPage<KeyedVersion> {
     return this.#read(this.#rangeOf(chain), budget, chain.isNewestFirst === true);
   }
 
   /** By key, and each key's oldest first. */
-  ofKeys(keys: KeyBounds, budget: Budget): KeyedPage {
+  ofKeys(keys: KeyBounds, budget: Budget): VersionPage<KeyedVersion> {
     return this.#read(versionsRange({ ...keys, keyspace: this.#keyspace }), budget, false);
   }
 
-  #read(range: Range, budget: Budget, reverse: boolean): KeyedPage {
+  #read(range: Range, budget: Budget, reverse: boolean): VersionPage<KeyedVersion> {
     const versions: KeyedVersion[] = [];
     const take = (row: Uint8Array, value: Uint8Array): void => {
       versions.push(new KeyedVersion(row, value));

@@ -3,11 +3,10 @@
  * one `undividedRevision`, which falls as their records leave the source's blocks.
  * @module
  */
-import { compareBytes } from "#proto";
-import { invariant, partitionPoint } from "#runtime";
+import { invariant } from "#runtime";
 import { Budget } from "./budget.ts";
 import { type LogRecord, recordsOf } from "./log-blocks.ts";
-import type { Section } from "./log-section.ts";
+import { type Section, sectionIndexOf } from "./log-section.ts";
 import type { RowBatch } from "./ranges.ts";
 
 /** The blocks that one command moves (R13). Part of the log's meaning (R11). */
@@ -40,10 +39,7 @@ function moveNewest(batch: RowBatch, source: Section, targets: readonly Section[
   const last = budget.walk(batch, source.blocks(source.oldestRevision, undividedRevision), takeBlock, true);
   budget.spendSeek();
   const records = blocks.reverse().flat();
-  const bySection = Map.groupBy(records, ({ key }) => {
-    const following = partitionPoint(targets, ({ start }) => compareBytes(start, key) <= 0);
-    return targets[following - 1] ?? source;
-  });
+  const bySection = Map.groupBy(records, ({ key }) => targets[sectionIndexOf(targets, key)] ?? source);
   for (const [section, own] of bySection) section.putBlocks(batch, own);
   const firstMoved = last === undefined ? undefined : records[0];
   for (const section of targets) section.setUndivided(firstMoved === undefined ? 0 : firstMoved.revision - 1);

@@ -1,4 +1,4 @@
-import { equalBytes } from "#proto";
+import { equalBytes, revisionOfRow } from "#proto";
 import { invariant, partitionPoint } from "#runtime";
 import { Budget } from "./budget.ts";
 import { firstRecordFrom, type LogRecord, recordsOf, withReplaced } from "./log-blocks.ts";
@@ -47,6 +47,25 @@ export class LogReader {
     const record = block && firstRecordFrom(block.bytes, revision);
     // A row that precedes the window may share its revision with a put in another shard, merged since.
     return record?.revision === revision && equalBytes(record.key, key) ? record : undefined;
+  }
+
+  /**
+   * Visits a key's consecutive records after a commit time, from that of a revision backwards.
+   * @param visit - returns the row that the record's put has replaced, which names the next record
+   * @throws ProtocolError
+   */
+  follow(
+    key: Uint8Array,
+    newestRevision: number,
+    afterMicros: number,
+    visit: (record: LogRecord) => Uint8Array | undefined,
+  ): void {
+    // No revision is below the commit time of its change (R75).
+    for (let revision = newestRevision; revision > afterMicros;) {
+      const record = this.find(key, revision);
+      if (record === undefined || record.micros <= afterMicros) return;
+      revision = revisionOfRow(visit(record));
+    }
   }
 
   mayHaveRecordsFrom(revision: number): boolean {

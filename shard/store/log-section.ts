@@ -1,5 +1,13 @@
-import { encodeTransient, escapeKey, FieldReader, keyspaceRow, metaTags, noBytes } from "#proto";
-import { invariant } from "#runtime";
+import {
+  compareBytes,
+  encodeTransient,
+  escapeKey,
+  FieldReader,
+  keyspaceRow,
+  metaTags,
+  noBytes,
+} from "#proto";
+import { invariant, partitionPoint } from "#runtime";
 import type { Range } from "#storage";
 import type { Budget } from "./budget.ts";
 import {
@@ -19,6 +27,14 @@ import { type RowWriter, stateFormat } from "./state-rows.ts";
 import type { Version } from "./versions.ts";
 
 const noBuffer: Buffer = Buffer.alloc(0);
+
+/**
+ * The index of the section that takes a key's new records, or -1.
+ * @param sections - ascending
+ */
+export function sectionIndexOf(sections: readonly Section[], key: Uint8Array): number {
+  return partitionPoint(sections, ({ start }) => compareBytes(start, key) <= 0) - 1;
+}
 
 /**
  * One sequence of blocks in a version log. It has the logged versions of the keys from its start up to the

@@ -46,14 +46,12 @@ export class RewoundRows implements RowSource {
 
   #rewind(row: Uint8Array, latest: Uint8Array): Uint8Array {
     let value = latest;
-    // No revision is below the commit time of its change (R75).
-    while (revisionOfRow(value) > this.#micros) {
-      const record = this.#log.find(encodedKeyOf(row), revisionOfRow(value));
-      if (record === undefined || record.micros <= this.#micros) break;
+    this.#log.follow(encodedKeyOf(row), revisionOfRow(latest), this.#micros, (record) => {
       const { previous = absentRow, bodyDigest } = decodeVersion(record.value);
       // A renewal has kept the body of the row that it replaced.
       value = bodyDigest === undefined ? previous : concatBytes(previous, bodyOfRow(value));
-    }
+      return value;
+    });
     return value;
   }
 }

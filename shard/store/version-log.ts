@@ -4,7 +4,7 @@ import type { Engine } from "#storage";
 import type { Budget } from "./budget.ts";
 import { isLoggable, type KeyChange } from "./log-blocks.ts";
 import { moveUndivided } from "./log-division.ts";
-import { Section } from "./log-section.ts";
+import { Section, sectionIndexOf } from "./log-section.ts";
 import { type KeyRange, sectionsRange } from "./owned-rows.ts";
 import { allRows, type RowBatch } from "./ranges.ts";
 import type { RowWriter } from "./state-rows.ts";
@@ -54,7 +54,7 @@ export class VersionLog {
 
   /** The section that has the record of a put, if any has. */
   sectionOf(key: Uint8Array, revision: number): Section | undefined {
-    let at = this.#indexOf(key);
+    let at = sectionIndexOf(this.#sections, key);
     while (revision <= (this.#sections[at]?.undividedRevision ?? -1)) at -= 1;
     const section = this.#sections[at];
     return section && revision >= section.oldestRevision && revision <= section.lastRevision
@@ -69,7 +69,7 @@ export class VersionLog {
   append(tx: RowWriter, shard: KeyRange, change: KeyChange, sinceMicros: number): number {
     if (!isLoggable(change, sinceMicros)) return 0;
     const { key, micros, version } = change;
-    let section = this.#sections[this.#indexOf(key)];
+    let section = this.#sections[sectionIndexOf(this.#sections, key)];
     if (section === undefined) {
       section = new Section(shard.keyspace, shard.start, version.revision, 0);
       this.#sections.unshift(section);
@@ -124,14 +124,9 @@ export class VersionLog {
     for (const section of this.#sections) section.checkpoint(tx);
   }
 
-  /** The index of the section of a key's new records, or -1. */
-  #indexOf(key: Uint8Array): number {
-    return partitionPoint(this.#sections, ({ start }) => compareBytes(start, key) <= 0) - 1;
-  }
-
   /** The section that has keys on both sides of a boundary. */
   #sectionAcross(boundary: Uint8Array): Section | undefined {
-    const section = this.#sections[this.#indexOf(boundary)];
+    const section = this.#sections[sectionIndexOf(this.#sections, boundary)];
     return section === undefined || equalBytes(section.start, boundary) ? undefined : section;
   }
 

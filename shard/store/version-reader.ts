@@ -9,8 +9,8 @@
 import { compareBytes, dataKey, equalBytes, type KeyBounds, keyAfter, noBytes, revisionOfRow } from "#proto";
 import { type Rows, readEach, type ScanOptions } from "#storage";
 import type { Budget } from "./budget.ts";
-import { type Chain, KeyedVersions } from "./keyed-versions.ts";
-import { blockBytesMax, type LogRecord } from "./log-blocks.ts";
+import { type Chain, KeyedVersions, type VersionPage } from "./keyed-versions.ts";
+import { blockBytesMax } from "./log-blocks.ts";
 import { type Head, LogHeads } from "./log-heads.ts";
 import { LogReader } from "./log-reader.ts";
 import { versionsRange } from "./owned-rows.ts";
@@ -26,12 +26,6 @@ export interface VersionSource {
   readonly rows: RowSource;
   readonly keyspace: number;
   readonly log: VersionLog;
-}
-
-/** Some versions of one key. With `isCut`, the caller resumes at the commit time that follows the last. */
-export interface ChainPage {
-  readonly versions: readonly SavedVersion[];
-  readonly isCut: boolean;
 }
 
 /** The commit times that a caller needs; both inclusive. */
@@ -70,8 +64,11 @@ export class VersionReader {
     return this.#runUpTo({ key, newestMicros: afterMicros }, afterMicros).reverse();
   }
 
-  /** Reads the versions of one key. A page never separates a run from the keyed version that names it. */
-  ofChain(chain: Chain, budget: Budget): ChainPage {
+  /**
+   * Reads the versions of one key. A page never separates a run from the keyed version that names it. After a
+   * cut, the caller resumes at the commit time that follows the last.
+   */
+  ofChain(chain: Chain, budget: Budget): VersionPage<SavedVersion> {
     if (this.#source.log.isEmpty) return this.keyed.ofChain(chain, budget);
     return chain.isNewestFirst === true ? this.#newestFirst(chain, budget) : this.#oldestFirst(chain, budget);
   }
@@ -125,7 +122,7 @@ export class VersionReader {
     return { scan, keyOf: keyOfSaved };
   }
 
-  #oldestFirst(chain: Chain, budget: Budget): ChainPage {
+  #oldestFirst(chain: Chain, budget: Budget): VersionPage<SavedVersion> {
     const { key, oldestMicros = 0, newestMicros = Number.POSITIVE_INFINITY } = chain;
     const page = this.keyed.ofChain(chain, budget.copy());
     const versions: SavedVersion[] = [];
@@ -141,7 +138,7 @@ export class VersionReader {
     return { versions: [...versions, ...lastRun.reverse()], isCut: false };
   }
 
-  #newestFirst(chain: Chain, budget: Budget): ChainPage {
+  #newestFirst(chain: Chain, budget: Budget): VersionPage<SavedVersion> {
     const { key, oldestMicros = 0, newestMicros = Number.POSITIVE_INFINITY } = chain;
     const page = this.keyed.ofChain(chain, budget.copy());
     const last = page.isCut ? page.versions.at(-1) : undefined;
@@ -200,26 +197,19 @@ export class VersionReader {
   /** The logged versions after a commit time, newest first, from that of a revision backwards. */
   #run(key: Uint8Array, newestRevision: number, afterMicros: number, budget?: Budget): LoggedVersion[] {
     const versions: LoggedVersion[] = [];
-    // No revision is below the commit time of its change (R75).
-    for (let revision = newestRevision; revision > afterMicros;) {
-      const record = this.#find(key, revision, budget);
-      if (record === undefined || record.micros <= afterMicros) break;
-      const version = new LoggedVersion(key, record, this.#log);
-      versions.push(version);
-      budget?.spendRow(0);
-      revision = revisionOfRow(version.decode().previous);
-    }
-    return versions;
-  }
-
-  #find(key: Uint8Array, revision: number, budget: Budget | undefined): LogRecord | undefined {
     const seeksBefore = this.#log.seeks;
     try {
-      return this.#log.find(key, revision);
+      this.#log.follow(key, newestRevision, afterMicros, (record) => {
+        const version = new LoggedVersion(key, record, this.#log);
+        versions.push(version);
+        budget?.spendRow(0);
+        return version.decode().previous;
+      });
     } finally {
       // A block that misses is charged too, so an attempt fetches no more than its repetition can use (R101).
       budget?.spendBytes((this.#log.seeks - seeksBefore) * this.#blockCostBytes);
     }
+    return versions;
   }
 }
 
