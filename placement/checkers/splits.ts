@@ -95,7 +95,7 @@ export const checkSplits: Checker = (model) => {
     if (isLarge) commands.push(automatic(bySize, "size"));
     else if (samplingReplica(model, shard)?.indivisible === undefined) busy.push(shard);
   }
-  if (busy.length > 0 && !splits.some(hasResetRates)) commands.push(...splitsByLoad(model, busy));
+  if (busy.length > 0 && !areRatesReset(model, splits)) commands.push(...splitsByLoad(model, busy));
   return commands.slice(0, startableSplits(model));
 };
 
@@ -174,8 +174,14 @@ function recentSplits(model: Model): RecentOperation[] {
   return recentOperations(model, "boundaries", retryMs).filter(({ row }) => row.kind === "split");
 }
 
-function hasResetRates({ row: split, ageMs }: RecentOperation): boolean {
-  return split.state === "running" || (split.state === "done" && ageMs < averagedMs);
+/**
+ * Whether a split, or the transfers that spread its children, have restarted some shards' averages. The other
+ * shards would then seem to have most of the load. Other transfers do not count, because they may never end.
+ */
+function areRatesReset(model: Model, splits: readonly RecentOperation[]): boolean {
+  const effective = splits.filter(({ row }) => row.state === "running" || row.state === "done");
+  if (effective.some(({ ageMs }) => ageMs < averagedMs)) return true;
+  return effective.length > 0 && recentOperations(model, "leaders", averagedMs).length > 0;
 }
 
 /**

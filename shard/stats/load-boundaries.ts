@@ -1,4 +1,4 @@
-import { type Indivisibility, type Partition, slotBytes } from "#proto";
+import { type Indivisibility, type Partition, queueCutBy, slotBytes } from "#proto";
 import { boundaryBetween, sharedGroups } from "./key-groups.ts";
 import type { KeySpan } from "./load-sample.ts";
 
@@ -20,11 +20,8 @@ const dividedShareMax = 0.02;
  * sample of 150 stable requests, its standard deviation is 0.1. Ascending keys change it by at least 0.5.
  */
 const driftMax = 1 / 3;
-/**
- * How far a boundary may move, as a fraction of one part's load, to cut fewer groups of keys. A group with
- * half a part's load stays whole, even if chance has given it 60 % more in the sample.
- */
-const tolerance = 0.4;
+/** How far a boundary may move, as a fraction of one part's load, to cut fewer groups of keys. */
+const tolerance = 0.25;
 
 export type LoadBoundaries =
   | { readonly kind: "at"; readonly boundaries: readonly string[] }
@@ -50,10 +47,12 @@ export function loadBoundaries(
   if (balanced.length === 0) return blocked(partition === "hash" ? "one_slot" : "one_key");
   const stable = balanced.filter(({ boundary }) => driftAt(spans, boundary) <= driftMax);
   if (stable.length === 0) return blocked("moving_keys");
+  // A job passes through all of its partition, although the sample may have no request that shows it.
+  const usable = stable.filter(({ boundary }) => queueCutBy(Buffer.from(boundary, "latin1")) === undefined);
   const chosen: Candidate[] = [];
   for (let part = 1; part < ways; part++) {
     const shareMin = (chosen.at(-1)?.share ?? 0) + partShareMin;
-    const allowed = stable.filter(
+    const allowed = usable.filter(
       (next) => next.share >= shareMin && dividedShare(spans, [...chosen, next]) <= dividedShareMax,
     );
     const best = nearest(allowed, part / ways, tolerance / ways);

@@ -41,7 +41,9 @@ class Fixture implements AsyncDisposable {
   }
 
   static async start(settings: object = {}, options: { seed?: number } = {}): Promise<Fixture> {
-    const fixture = new Fixture(await startTestCluster({ shards: 1, ...options }));
+    // Revisions select the anchors of key history, so a run also depends on its start.
+    const startTime = new Date("2026-01-01");
+    const fixture = new Fixture(await startTestCluster({ shards: 1, startTime, ...options }));
     await fixture.admin("PATCH", "config", { split_qps: 10, ...settings });
     await fixture.admin("POST", "keyspaces", { name: "r", partition: "range", shards: 1 });
     await fixture.cluster.advance("1s");
@@ -133,7 +135,7 @@ function zipf(random: Random, count: number): number {
 describe("a shard splits by load", () => {
   it("with uniform keys, into one shard for each node and no more", async () => {
     await using fixture = await Fixture.start();
-    await fixture.load(24, (kv, random) => kv.put(padded(random.below(10_000)), "v"));
+    await fixture.load(36, (kv, random) => kv.put(padded(random.below(10_000)), "v"));
     expect(await fixture.shards()).toHaveLength(3);
     await fixture.expectSpread(0.45);
     await fixture.cluster.check();
@@ -285,6 +287,8 @@ describe("growing data", () => {
 
   it("splits an ascending tail by size, although its load cannot be divided", async () => {
     await using fixture = await Fixture.start({ split_bytes: 4 * limit });
+    // The listed size would include key history, which does not count towards the limit.
+    await fixture.admin("PATCH", "keyspaces/r", { history_ms: 0 });
     await fixture.load(24, (kv, _, number) => kv.put(`events/${padded(number)}`, value));
     await fixture.cluster.advance("3s");
     expect(await fixture.operations("split", "failed")).not.toEqual([]);
