@@ -116,5 +116,5 @@ it("serves writes on every node while a broken NATS route makes two of them appe
     for (const key of "abcdefgh") expect(cluster.put(key, key, node)).toMatchObject({ kind: "put" });
   cluster.network.heal();
   cluster.run(500);
-  expect(events).toEqual(["peer_absent", "peer_up"]);
+  expect(events).toEqual(["peer_doubted", "peer_absent", "peer_up"]);
 });

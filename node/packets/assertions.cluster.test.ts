@@ -133,7 +133,7 @@ describe("R40, R108: no assertion fails because of", () => {
     const sometimes = (body: Uint8Array) => (random.chance(0.1) ? damageBytes(body, random) : body);
     intercept(caller, sometimes, (body, method) => (method === kvMethods.write ? body : sometimes(body)));
     const tokens: string[] = [];
-    for (let round = 0; round < 100; round++) {
+    for (let round = 0; round < (tokens.length === 2 ? 100 : 400); round++) {
       if (round === 50) cluster.admin("shards.split", { id: 1, ...(partition === "range" && { at: "k2" }) });
       callEverything(cluster, caller, random, tokens);
       cluster.clock.advance(40);

@@ -240,3 +240,22 @@ it("R102: with the least memory, one pass over the TTL index deletes all due key
   const passes = scan.mock.calls.filter(([range]) => Buffer.compare(range.start, start) === 0).length;
   expect([s.left, passes]).toEqual([[0, 0], 2]);
 });
+
+it("R143: the sweeper wakes only every 2 s before a distant expiry", () => {
+  const s = new Scene();
+  s.put("k", 3_600_000);
+  s.time.advance(1_000);
+  const timers = vi.spyOn(s.time, "after");
+  s.time.advance(60_000);
+  expect(timers).toHaveBeenCalledTimes(30);
+});
+
+it.each([1, 100, 249, 250, 251, 1_000, 1_999])("R26: a TTL of %i ms ends that wait in time", (ttlMs) => {
+  const s = new Scene();
+  s.put("distant", 3_600_000);
+  s.time.advance(2_010);
+  s.put("near", ttlMs);
+  // One period, and the delay of the proposal.
+  s.time.advance(ttlMs + 250 + 5);
+  expect(s.left).toEqual([1, 1]);
+});

@@ -7,7 +7,7 @@ import { startTestCluster, type TestCluster } from "./mod.ts";
 let cluster: TestCluster;
 
 beforeAll(async () => {
-  cluster = await startTestCluster({ nodes: 3, shards: 4, seed: 1 });
+  cluster = await startTestCluster({ nodes: 3, shards: 4, seed: 1, startTime: new Date("2026-01-01") });
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 
@@ -50,13 +50,16 @@ it("checkouts from ten clients all commit, at two thirds of the rate of one, and
   // In this round, the clients have yet to learn that the keys are hot.
   expect(await checkOut(ten, "shop")).toBeLessThan(75);
   const startMs = await nowMs();
-  const runs = await checkOut(ten, "shop");
+  // The time of one round varies by a tenth.
+  const rounds = 4;
+  let runs = 0;
+  for (let round = 0; round < rounds; round++) runs += await checkOut(ten, "shop");
   const middleMs = await nowMs();
-  await checkOut(clientsOf(1), "shop");
+  for (let round = 0; round < rounds; round++) await checkOut(clientsOf(1), "shop");
   const ratio = ((await nowMs()) - middleMs) / (middleMs - startMs);
   expect(ratio).toBeGreaterThan(2 / 3);
-  expect(runs).toBeLessThan(65);
-  expect(await numberAt("shop/total")).toBe(90);
+  expect(runs / rounds).toBeLessThan(65);
+  expect(await numberAt("shop/total")).toBe(30 * (1 + 2 * rounds));
 });
 
 it("a client that dies with a reservation delays a retry until it lapses, and nothing else", async () => {

@@ -113,7 +113,8 @@ describe("RocksDB behind the native library", () => {
       "meta",
     );
     await flush();
-    const bytes = files(".sst").reduce((sum, path) => sum + statSync(path).size, 0);
+    // A compaction may have copied the table, and not yet deleted it.
+    const bytes = Math.max(...files(".sst").map((path) => statSync(path).size));
     expect(bytes).toBeGreaterThan(100_000);
     expect(bytes).toBeLessThan(150_000);
   });

@@ -1,13 +1,13 @@
 import { execFileSync } from "node:child_process";
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { CliFixture, type MockResponse, problem } from "../../testing/fixture.ts";
 
 let fixture: CliFixture;
-beforeAll(async () => {
+// A command that has given up can leave a request or a broken connection behind, so no tests share a server.
+beforeEach(async () => {
   fixture = await CliFixture.open();
 });
-afterAll(() => fixture.close());
-beforeEach(() => void fixture.requests.splice(0));
+afterEach(() => fixture.close());
 
 const [since, until] = [1772366400000001, 1772366700000002];
 const [sinceText, untilText] = ["2026-03-01T12:00:00.000001Z", "2026-03-01T12:05:00.000002Z"];
