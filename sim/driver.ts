@@ -108,6 +108,15 @@ export class Driver {
     clock.advance(endMs - clock.nowMs());
   }
 
+  /** Like `advance`, for a time of any length: each second has the limit of a whole run. */
+  *idle(durationMs: number): Events {
+    const events = this.#events;
+    for (let leftMs = durationMs; leftMs > 0; leftMs -= 1_000) {
+      yield* this.advance(Math.min(leftMs, 1_000));
+      this.#events = events;
+    }
+  }
+
   *until({ what, boundMs, everyMs, holds, describe }: Wait): Events {
     const endMs = this.clock.nowMs() + boundMs;
     while (!holds()) {

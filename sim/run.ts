@@ -170,7 +170,7 @@ class Run {
       this.#driver.note("the cluster is ready; load and faults begin");
       this.#configure();
       this.#store?.prepare();
-      if (this.#plan.idle !== undefined) this.#advance(this.#plan.idle.ms);
+      if (this.#plan.idle !== undefined) finish(this.#driver.idle(this.#plan.idle.ms));
     }
     cluster.setNetwork({ ...calmLink, ...this.#plan.network });
     const { idle, early } = this.#plan;
