@@ -6,6 +6,9 @@ import { roomyBytes } from "./memory.ts";
 const mebibyte = 2 ** 20;
 /** The two semi-spaces of the young generation take at most a sixteenth of a node's budget (ADR 34). */
 const budgetPerSemiSpace = 32;
+/** The old generation grows by the least percentage once it would exceed this share of the budget. */
+const oldGenerationShareMax = 0.35;
+const growingPercentMin = 30;
 const markingTriggerPercent = 80;
 const streamSemiSpaceBytes = 16 * mebibyte;
 /** On a small budget, the buffers may grow by this fraction of it between full collections (ADR 34). */
@@ -24,9 +27,12 @@ const fullCollectionIntervalMsMin = 5_000;
  */
 export function sizeHeapForServer(memoryBytes: number | undefined): void {
   const isRoomy = memoryBytes === undefined || memoryBytes >= roomyBytes;
-  setFlagsFromString(`--heap-growing-percent=${isRoomy ? 300 : 100}`);
+  const percentMax = isRoomy ? 300 : 100;
+  setFlagsFromString(`--heap-growing-percent=${percentMax}`);
   setFlagsFromString(`--incremental-marking-soft-trigger=${markingTriggerPercent}`);
-  if (memoryBytes !== undefined) limitSemiSpace(memoryBytes / budgetPerSemiSpace);
+  if (memoryBytes === undefined) return;
+  limitOldGeneration(memoryBytes, percentMax);
+  limitSemiSpace(memoryBytes / budgetPerSemiSpace);
   if (!isRoomy) limitBufferGrowth(memoryBytes / budgetPerBufferGrowth);
 }
 
@@ -37,6 +43,24 @@ export function sizeHeapForServer(memoryBytes: number | undefined): void {
 export function sizeHeapForStream(): void {
   setFlagsFromString("--heap-growing-percent=30");
   limitSemiSpace(streamSemiSpaceBytes);
+}
+
+/** By how much the heap may grow between two full collections, and stay within its share of the budget. */
+export function growingPercentOf(liveBytes: number, memoryBytes: number, percentMax: number): number {
+  const percent = Math.floor(100 * ((oldGenerationShareMax * memoryBytes) / liveBytes - 1));
+  return Math.min(percentMax, Math.max(growingPercentMin, percent));
+}
+
+/** Thousands of replicas take hundreds of MiB of heap, and four times that would exceed the budget. */
+function limitOldGeneration(memoryBytes: number, percentMax: number): void {
+  let percent = percentMax;
+  new PerformanceObserver((list) => {
+    if (!list.getEntries().some(isFullCollection)) return;
+    const allowed = growingPercentOf(getHeapStatistics().used_heap_size, memoryBytes, percentMax);
+    if (allowed === percent) return;
+    percent = allowed;
+    setFlagsFromString(`--heap-growing-percent=${percent}`);
+  }).observe({ type: "gc" });
 }
 
 /**
