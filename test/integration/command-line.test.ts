@@ -44,7 +44,8 @@ it("a test's command gives a slow server more than the default 5 s", async () =>
 
 describe("pipes", () => {
   it("receive the whole value, however slowly they read", async () => {
-    writeFileSync(join(folder, "large"), randomBytes(2 ** 20));
+    // A value that starts like JSON would cause a warning.
+    writeFileSync(join(folder, "large"), randomBytes(2 ** 20).fill(0, 0, 1));
     const { code, out, err } = await shell(
       "kvorum put large < large && kvorum get large | cmp - large && echo same",
     );

@@ -12,7 +12,7 @@ const channel = "http.server.request.start";
 function onRequest(): void {
   unsubscribe(channel, onRequest);
   setFlagsFromString("--no-turbofan");
-  // These are V8's defaults. The server's own thresholds double the CPU time of such a short life.
+  // These are V8's defaults. The server's own thresholds would compile more code that never pays off.
   setFlagsFromString("--invocation-count-for-maglev=400");
   setFlagsFromString("--minimum-invocations-after-ic-update=500");
 }
