@@ -1,5 +1,6 @@
 /** Counts the periodic work of three nodes that get no requests. @module */
 import { PathCluster } from "./cluster.ts";
+import { workOf } from "./work.ts";
 
 const settleMs = 5_000;
 /** The longest period of the work that is counted. */
@@ -13,9 +14,9 @@ export type IdleCounts = Readonly<
 export function measureIdle(shards: number): IdleCounts {
   const cluster = new PathCluster({ shards, syncMs: 0.3, history: true });
   cluster.runFor(settleMs);
-  const before = totalsOf(cluster);
+  const before = workOf(cluster);
   cluster.runFor(measuredMs);
-  const after = totalsOf(cluster);
+  const after = workOf(cluster);
   cluster.close();
   const rateOf = (name: keyof IdleCounts): number => (1000 * (after[name] - before[name])) / measuredMs;
   return {
@@ -25,18 +26,5 @@ export function measureIdle(shards: number): IdleCounts {
     turns: rateOf("turns"),
     packets: rateOf("packets"),
     syncs: rateOf("syncs"),
-  };
-}
-
-function totalsOf({ members, network }: PathCluster): IdleCounts {
-  const sum = (of: (member: (typeof members)[number]) => number): number =>
-    members.reduce((total, member) => total + of(member), 0);
-  return {
-    timers: sum(({ loop }) => loop.timersRun),
-    timerWakeUps: sum(({ loop }) => loop.wakeUps.timer),
-    ioWakeUps: sum(({ loop }) => loop.wakeUps.io),
-    turns: sum(({ node }) => node.host.stats.turns),
-    packets: network.counts.packets,
-    syncs: sum(({ files, base }) => files.syncs + base.syncs),
   };
 }

@@ -3,6 +3,7 @@ import { Clients, isRead, type Operation, type Routing } from "./clients.ts";
 import { PathCluster } from "./cluster.ts";
 import { Counters } from "./counters.ts";
 import { profiled, profileReport } from "./profile.ts";
+import { workOf } from "./work.ts";
 
 /** One cell of the table. */
 export interface Cell {
@@ -188,24 +189,19 @@ function storedRows({ members }: PathCluster): number {
   return members.reduce((total, { base }) => total + base.rowsWritten, 0);
 }
 
-function gatedTotals({ members, network }: PathCluster): GatedCounts {
-  return {
-    entries: members.reduce((total, { node }) => total + node.host.stats.entriesAppended, 0),
-    packets: network.counts.packets,
-    syncs: members.reduce((total, { files, base }) => total + files.syncs + base.syncs, 0),
-  };
+function gatedTotals(cluster: PathCluster): GatedCounts {
+  const { entries, packets, syncs } = workOf(cluster);
+  return { entries, packets, syncs };
 }
 
 function totals(cluster: PathCluster, { counts }: Counters): Record<string, number> {
-  const { members, network } = cluster;
-  const sum = (of: (member: (typeof members)[number]) => number): number =>
-    members.reduce((total, member) => total + of(member), 0);
+  const { bytes, timerWakeUps, ioWakeUps } = workOf(cluster);
   return {
     ...Object.fromEntries(counts.messages),
     ...gatedTotals(cluster),
-    bytes: network.counts.bytes,
-    timerWakeUps: sum(({ loop }) => loop.wakeUps.timer),
-    ioWakeUps: sum(({ loop }) => loop.wakeUps.io),
+    bytes,
+    timerWakeUps,
+    ioWakeUps,
     rows: counts.rows,
     batches: counts.batches,
     storedRows: storedRows(cluster),
