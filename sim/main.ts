@@ -129,7 +129,8 @@ async function search(seeds: Iterable<number>, options: SearchOptions): Promise<
     const plan = transactions ? planStoreRun(seed) : planMixedRun(seed);
     return idleMinutes === undefined ? plan : withIdle({ ...plan, early: false }, idleMinutes * 60_000);
   };
-  const replayFlags = `${transactions ? "--transactions " : ""}${idleMinutes === undefined ? "" : `--idle-minutes ${idleMinutes} `}`;
+  const idleFlag = idleMinutes === undefined ? "" : `--idle-minutes ${idleMinutes} `;
+  const replayFlags = `${transactions ? "--transactions " : ""}${idleFlag}`;
   const clock = realClock();
   const endMs = minutes === undefined ? Number.POSITIVE_INFINITY : clock.nowMs() + minutes * 60_000;
   const total = new Totals();
