@@ -100,7 +100,10 @@ it("R80: the other keyspaces are archived while a shard has no quorum, and all o
     const { keyspaces } = await commands.json<Verified>("backup", "verify", "archive");
     return keyspaces.some(({ name, ranges }) => name === "other" && (ranges.at(-1)?.to ?? 0) >= revision);
   });
-  expect((await kv.admin.listArchives())[0]?.problem).toContain("keyspace dead is behind");
+  await until("the cluster has the archiver's report", async () => {
+    const [archive] = await kv.admin.listArchives();
+    return archive?.problem?.includes("keyspace dead is behind");
+  });
   const alone = (await startSingleNode(scope, { folder: scope.folder() })).client;
   const target = new Commands(scope, folder, [alone.url]);
   const restored = new Kvorum({ url: alone.url, timeout: "1m" });

@@ -70,6 +70,8 @@ it("a small memory budget limits the buffers that await a full collection", asyn
   const [small, roomy] = await Promise.all(
     [384, 4_096].map((mib) => buffersMibAfter(`sizeHeapForServer(${mib * mebibyte})`)),
   );
-  expect(small).toBeLessThan(36);
-  expect(roomy).toBeGreaterThan(48);
+  // The limit is 12 MiB. A roomy budget has none, and shows that this load would exceed the bound.
+  const boundMib = 28;
+  expect(small).toBeLessThan(boundMib);
+  expect(roomy).toBeGreaterThan(boundMib);
 });
