@@ -35,10 +35,11 @@ it("every relative link and anchor in a Markdown file resolves", () => {
   expect(broken).toEqual([]);
 });
 
-it("the README or the ADR index links to every page of the manual", () => {
-  const linked = ["README.md", "docs/adr/README.md"]
-    .flatMap((page) => linksOf(root, page))
-    .map(({ path }) => path);
+it("the README links to the index, which with the ADR index links to every page of the manual", () => {
+  const index = "docs/README.md";
+  const targetsOf = (page: string): string[] => linksOf(root, page).map(({ path }) => path);
+  expect(targetsOf("README.md")).toContain(index);
+  const linked = [index, ...targetsOf(index), ...targetsOf("docs/adr/README.md")];
   expect(manual.filter((page) => !linked.includes(page))).toEqual([]);
 });
 
