@@ -1,5 +1,5 @@
 /**
- * Merges the parts into which a server divides a large listing of changes by time (ADR 125). A page passes
+ * Merges the parts into which a server divides a large listing of changes by time (ADR 47). A page passes
  * only the keys of its part, so the whole listing takes linear time (R138).
  * @module
  */

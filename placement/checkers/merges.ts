@@ -1,5 +1,5 @@
 /**
- * Chooses the automatic merges (ADRs 96, 111 and 118).
+ * Chooses the automatic merges (ADRs 66, 96 and 111).
  * @module
  */
 import { equalBytes, type GroupId, keepsHistory, type NodeId } from "#proto";

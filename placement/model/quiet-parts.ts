@@ -1,4 +1,4 @@
-/** Which shards of splits by load have lost their load, and for how long (ADR 118). @module */
+/** Which shards of splits by load have lost their load, and for how long (ADR 66). @module */
 import { type GroupId, latin1Of } from "#proto";
 import { coresOf, loadOf, requestsPerSecond } from "./load.ts";
 import type { GroupModel, Model } from "./model.ts";

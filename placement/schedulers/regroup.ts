@@ -34,7 +34,7 @@ export function hasEmptyNode(layout: Layout): boolean {
 /**
  * Fills new nodes with one rebalance job that keeps the shards in copysets. Single moves would take replicas
  * from all nodes, and make the new node a peer of each. A cluster without a new node is regrouped only on
- * request, and so is one in which that would copy much more (ADR 98).
+ * request, and so is one in which that would copy much more (ADR 26).
  */
 export function* regroupForNewNodes(model: Model): Steps<readonly Command[]> {
   if (model.shards.size > shardsMax || hasAbandonedRebalance(model)) return [];

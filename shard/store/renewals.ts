@@ -1,6 +1,6 @@
 /**
  * A renewal changes a key's lifetime, and keeps its body: its content type and value. Its version has the
- * digest of that body in place of a copy (ADR 109). The body is in the version of the key's next other
+ * digest of that body in place of a copy (ADR 46). The body is in the version of the key's next other
  * change, or else in its live row. Both outlast the renewal's version, because a sweep deletes by age (R77).
  * @module
  */

@@ -254,7 +254,7 @@ export interface Engine {
   ingest(page: PackedPage, options: WriteOptions, done: Done): void;
   /**
    * Deletes up to `limit` of the first rows of a range as `ingest` writes rows: in the background, outside
-   * the journal, and durably only after a later ingest with `sync` (ADR 114). The rows must have been written
+   * the journal, and durably only after a later ingest with `sync` (ADR 89). The rows must have been written
    * before a `prepareIngest` that has succeeded, and must not be log entries. Until `done`, reads may see any
    * of them. A `write` that follows the call is never erased. Errors are as for `write`.
    */

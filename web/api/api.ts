@@ -148,7 +148,7 @@ export class Api {
     selection: Selection,
     page: { readonly cursor?: string | undefined; readonly limit: number; readonly values: boolean },
   ): Promise<HistoryPage> {
-    // The dashboard's cursor holds what is left of each part of the listing (ADR 125).
+    // The dashboard's cursor holds what is left of each part of the listing (ADR 47).
     const left: HistoryCursor =
       page.cursor === undefined ? { parts: [{}], earliest: 0 } : JSON.parse(page.cursor);
     const read = async (cursor: string | undefined, limit: number): Promise<ApiType<"History">> => {

@@ -28,7 +28,7 @@ interface Job {
 }
 
 /**
- * Deletes large unowned ranges outside the journal, one job after another (ADR 114). The journal is settled
+ * Deletes large unowned ranges outside the journal, one job after another (ADR 89). The journal is settled
  * before the first erase, so that no replay restores a row. A range stays in its job until its erase is
  * synced, so that it gets no owner while a crash could still bring its rows back (R126).
  */

@@ -27,7 +27,7 @@ export class Edits extends Scenario {
 
   constructor({ keepBytes = 0 }: PastPlan) {
     super();
-    // The version of a renewal keeps a smaller value, and would need no search (ADR 109).
+    // The version of a renewal keeps a smaller value, and would need no search (ADR 46).
     this.#paddingBytes = Math.max(128, keepBytes / 16);
   }
 

@@ -99,7 +99,7 @@ export type VersionsOutcome = VersionsPage | Failure;
 /**
  * Reads one page of the versions of a range of keys. Versions are stored by key, so the order `key` reads
  * each once, while the order `time` passes the whole range for each page and keeps the newest. A large range
- * is therefore divided into parts, which the caller merges (ADR 125).
+ * is therefore divided into parts, which the caller merges (ADR 47).
  */
 export class Listing {
   readonly #context: Context;

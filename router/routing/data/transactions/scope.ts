@@ -81,7 +81,7 @@ export function isSame(a: Target, b: Target): boolean {
 }
 
 /**
- * A transaction whose home is not its first data key, which is the scope of its idempotency key (ADR 41). It
+ * A transaction whose home is not its first data key, which is the scope of its idempotency key (ADR 119). It
  * binds the idempotency key to the request at the data key, which rejects every different request. The home
  * then records the decision, which a retry replays: under the same idempotency key, or under a derived one
  * if a request with another data key has used that.
