@@ -93,7 +93,9 @@ async function runNode(
   const damage = new Latch();
   const onDamage = (reason: string): void => damage.raise(new StorageError("damaged", reason));
   const marginLimits = await raiseMarginLimits(dataDir, logger);
-  const storeOptions = { logger, clock, memoryBytes, marginLimits, onDamage };
+  let host: AssembledNode["host"] | undefined;
+  const countReplicas = (): number => host?.size.groups ?? 0;
+  const storeOptions = { logger, clock, memoryBytes, countReplicas, marginLimits, onDamage };
   const engine = await openDataDirectory(dataDir, storeOptions).catch(throwStorageError);
   const ballast = new Ballast(dataDir, logger, memoryBytes);
   // The process survives an uncaught error of a damaged store, but the interrupted work never ends (R117).
@@ -135,6 +137,7 @@ async function runNode(
         reject,
       );
     });
+    host = node.host;
     withdraw = () => node.withdraw();
     damage.listen(({ message }) => {
       process.on("uncaughtExceptionMonitor", withdraw);

@@ -13,7 +13,7 @@ import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
-import { CachedEngine, rowCacheSize } from "../cache/cached-engine.ts";
+import { CachedEngine, readsPerFit, rowCacheSize } from "../cache/cached-engine.ts";
 import type { Engine } from "../contract/engine.ts";
 import { StorageError } from "../contract/errors.ts";
 import { measureDataDirectory } from "../disk/disk-usage.ts";
@@ -173,6 +173,18 @@ it("R102: the caches shrink as writes add indexes", async () => {
   expect(cached.caches.usage().row.capacityBytes).toBeLessThan(row.capacityBytes);
   expect(cached.caches.usage().block?.capacityBytes).toBeLessThan(block?.capacityBytes ?? 0);
   await cached.close();
+});
+
+it("R102: the caches leave 32 KiB of the budget to each replica", async () => {
+  let replicas = 0;
+  const memoryBytes = 2 ** 30;
+  const engine = await openDataDirectory(dir, { ...options, memoryBytes, countReplicas: () => replicas });
+  const { row } = engine.caches.usage();
+  replicas = 10_000;
+  for (let read = 0; read < readsPerFit; read++) engine.get("data", Buffer.from("key"));
+  expect(engine.caches.indexMemory()?.usedBytes).toBeGreaterThanOrEqual(10_000 * 32 * 1024);
+  expect(engine.caches.usage().row.capacityBytes).toBeLessThan(0.4 * row.capacityBytes);
+  await engine.close();
 });
 
 it("measures a directory that has no database or journal yet", async () => {

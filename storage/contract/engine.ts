@@ -118,7 +118,7 @@ export interface CacheUsage {
   readonly capacityBytes: number;
 }
 
-/** The memory that grows with the data: the indexes and filters of open tables, and the size samples. */
+/** The memory that grows with the data: the indexes and filters of tables, size samples and replicas. */
 export interface IndexMemory {
   readonly usedBytes: number;
   /** The most that the memory budget has room for. */

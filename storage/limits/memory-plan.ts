@@ -13,6 +13,8 @@ export const writeBuffersMax = 2;
 
 /** What a busy node needs outside storage: code, V8's heap, requests, and the allocator's free lists. */
 const runtime = { bytes: 352 * mebibyte, shareOfRest: 0.3 };
+/** The heap that a replica takes, with its entries and open version blocks, even while it is quiesced. */
+export const replicaBytes: number = 32 * 1024;
 const storageBytesMin = 32 * mebibyte;
 /** A smaller budget holds only under a light load. */
 export const busyMemoryBytesMin: number = runtime.bytes + storageBytesMin;

@@ -2,7 +2,7 @@ import { setImmediate as nextIteration } from "node:timers/promises";
 import type { Logger } from "#runtime";
 import type { BlockCache, CacheUsage, IndexMemory } from "../contract/engine.ts";
 import { dropTablePages } from "../disk/page-cache.ts";
-import { planMemory } from "../limits/memory-plan.ts";
+import { planMemory, replicaBytes } from "../limits/memory-plan.ts";
 import { loadBinding } from "./rocks-binding.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
 import type { SizeSamples } from "./size-samples.ts";
@@ -10,25 +10,37 @@ import type { SizeSamples } from "./size-samples.ts";
 /** Freeing blocks takes the main thread, so a drop frees this much in one iteration of the loop (R13). */
 const dropStepBytes = 8 * 2 ** 20;
 
+interface BlockCacheOptions {
+  readonly memoryBytes: number | undefined;
+  readonly countReplicas: () => number;
+  readonly logger: Logger;
+}
+
 /**
  * RocksDB's cache of uncompressed table blocks, which is one per process. RocksDB keeps the indexes and
- * filters of open tables outside it. They grow with the data, so the caches and the write buffers share what
- * they leave of the memory budget (ADR 34).
+ * filters of open tables outside it. They grow with the data, as the replicas' state does, so the caches and
+ * the write buffers share what both leave of the memory budget (ADR 34).
  */
 export class RocksBlockCache implements BlockCache {
   readonly #db: RocksDatabase;
   readonly #samples: SizeSamples;
   readonly #memoryBytes: number | undefined;
+  readonly #countReplicas: () => number;
   readonly #logger: Logger;
   #capacityBytes = 0;
   /** Finite while a drop shrinks the cache. */
   #ceilingBytes = Number.POSITIVE_INFINITY;
 
-  constructor(db: RocksDatabase, samples: SizeSamples, memoryBytes: number | undefined, logger: Logger) {
+  constructor(
+    db: RocksDatabase,
+    samples: SizeSamples,
+    { memoryBytes, countReplicas, logger }: BlockCacheOptions,
+  ) {
     this.#logger = logger;
     this.#db = db;
     this.#samples = samples;
     this.#memoryBytes = memoryBytes;
+    this.#countReplicas = countReplicas;
     this.resize(this.fitBudget() / 2);
   }
 
@@ -74,7 +86,7 @@ export class RocksBlockCache implements BlockCache {
 
   indexMemory(): IndexMemory {
     const tableBytes = this.#db.isOpen ? this.#db.sumOf("rocksdb.estimate-table-readers-mem") : 0;
-    const usedBytes = tableBytes + this.#samples.heapBytes;
+    const usedBytes = tableBytes + this.#samples.heapBytes + this.#countReplicas() * replicaBytes;
     return { usedBytes, limitBytes: planMemory(this.#memoryBytes).indexBytesMax };
   }
 

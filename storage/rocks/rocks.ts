@@ -22,6 +22,8 @@ export interface RocksOptions {
   readonly clock: Clock;
   /** The memory budget of the process. The default suits tools that open a directory briefly. */
   readonly memoryBytes?: number;
+  /** Counts the node's replicas, whose memory the caches and write buffers must leave free. */
+  readonly countReplicas?: () => number;
   /** The limits of `DiskSpace.marginBytes`. */
   readonly marginLimits?: MarginLimits;
   /** Called before a call that has met damage returns or throws (R104). A data directory calls it once. */
@@ -36,7 +38,7 @@ export interface RocksOptions {
  */
 export function openRocks(
   dir: string,
-  { logger, clock, memoryBytes, marginLimits, onDamage }: RocksOptions,
+  { logger, clock, memoryBytes, countReplicas = () => 0, marginLimits, onDamage }: RocksOptions,
 ): RocksEngine {
   const path = join(dir, "rocksdb");
   makeDirectory(path);
@@ -51,7 +53,7 @@ export function openRocks(
   );
   try {
     const stored = new StoredSamples(db);
-    const blockCache = new RocksBlockCache(db, stored.samples, memoryBytes, logger);
+    const blockCache = new RocksBlockCache(db, stored.samples, { memoryBytes, countReplicas, logger });
     const reader = new RocksReader(db, clock, readerThreads);
     const liveBytes = (family: Family): number =>
       stored.samples.estimate(family, new Uint8Array(0), undefined).bytes;

@@ -380,7 +380,7 @@ export const nodeMetrics = {
   },
   kvorum_memory_index_bytes: {
     type: "gauge",
-    help: "Memory that grows with the data: the indexes and filters of open tables, and the size samples.",
+    help: "Memory that grows with the data: the indexes and filters of open tables, the size samples, and 32 KiB for each replica.",
   },
   kvorum_memory_index_limit_bytes: {
     type: "gauge",
