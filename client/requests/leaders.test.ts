@@ -96,6 +96,13 @@ it("learns no leader from a transaction, which another shard may have served", a
   expect(leaders.routeOf({ path: "/v1/kv/a" }, 0)?.at).toBe(1);
 });
 
+it("learns no leader from a put with a lease, which the lease's shard has served", async () => {
+  const leaders = await withRoutes("range", "m/");
+  const leased = { method: "PUT", path: "/v1/kv/a", query: { lease: "id" } };
+  leaders.onWritten(leaders.routeOf(leased, 0)!, "n2");
+  expect(leaders.routeOf(leased, 0)?.at).toBe(0);
+});
+
 it("sends reads, but no writes or leader reads, to the followers of a saturated leader (R125)", async () => {
   const shards = [{ start: "", leader: "n1", voters: ["n1", "n2", "n3"] }];
   const body = new TextEncoder().encode(JSON.stringify({ partition: "range", shards }));

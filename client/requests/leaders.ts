@@ -53,7 +53,7 @@ export interface Route {
   readonly at: number | undefined;
   readonly shard: RoutedShard;
   readonly keyspace: Keyspace;
-  /** Whether the call has one key. Otherwise it may involve other shards too. */
+  /** Whether the call has one key and no lease. Otherwise it may involve other shards too. */
   readonly isForOneKey: boolean;
 }
 
@@ -111,8 +111,7 @@ export class Leaders {
     if (space === undefined || !this.#countCalls(1, nowMs)) return undefined;
     const keyspace = this.#keyspaceOf(space, nowMs);
     const { table } = keyspace;
-    const isForOneKey = forKey !== null;
-    if (!isForOneKey && table?.isHashed && !(routingKey && path.endsWith("/txn"))) return undefined;
+    if (forKey === null && table?.isHashed && !(routingKey && path.endsWith("/txn"))) return undefined;
     const shard = table?.shardOf(unescape(escaped));
     if (shard === undefined) return undefined;
     let at = this.#addresses.get(shard.leader);
@@ -123,7 +122,7 @@ export class Leaders {
       );
       at = this.#spreader.choose(at, followers, nowMs);
     }
-    return { at, shard, keyspace, isForOneKey };
+    return { at, shard, keyspace, isForOneKey: forKey !== null && query?.["lease"] === undefined };
   }
 
   /** Learns from a response to a routed request whether its node is saturated. */
