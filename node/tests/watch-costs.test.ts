@@ -92,6 +92,19 @@ describe("a lone change", () => {
     }
   });
 
+  it("shares the packet of its acknowledgement", () => {
+    const c = clusterOf("range");
+    const [shard] = c.shards();
+    const follower = [...c.nodes.values()].find(({ host }) => host.view(shard?.id ?? 0)?.role !== "leader")!;
+    const watcher = new Watcher(c, follower, "a/");
+    c.until("it watches", () => watcher.isOpen);
+    for (let n = 1; n <= 20; n++) {
+      put(c, `a/${n}`, follower);
+      expect(watcher.keys.length).toBe(n);
+      c.run(3);
+    }
+  });
+
   it("is not held up by the poll of a leader that has failed", () => {
     const c = clusterOf("range");
     const [shard] = c.shards();

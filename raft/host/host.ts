@@ -171,6 +171,10 @@ export class Host implements GroupHost {
     return undefined;
   }
 
+  afterWrite(run: () => void): void {
+    this.#parts.turns.afterWrite(run);
+  }
+
   stalenessMs(id: GroupId): number | undefined {
     const { clock, timing } = this.#options;
     const group = this.#parts.registry.get(id);

@@ -45,6 +45,7 @@ export interface HostParts {
   readonly scheduler: Scheduler;
   readonly callbacks: CallbackQueue;
   readonly writer: Writer;
+  readonly turns: TurnLoop;
   readonly inbox: Inbox;
   readonly ticks: Ticks;
   readonly registry: Registry;
@@ -121,7 +122,7 @@ export function makeParts(options: HostOptions): HostParts {
   const inbox = new Inbox({ ...parts, ...streams, replicas, ticks });
   const lifecycle = { inbox, ticks, creations, removals, children, takeover, applier };
   const turns = new TurnLoop({ ...parts, ...streams, ...lifecycle });
-  return { ...parts, ...streams, ...lifecycle, opener, replicas };
+  return { ...parts, ...streams, ...lifecycle, opener, replicas, turns };
 }
 
 type CatchUpBase = HostOptions &

@@ -177,6 +177,8 @@ export interface GroupHost {
    * `lease`, a leader that holds its lease skips the quorum round (R17). Calls `done` once.
    */
   read(group: GroupId, options: ReadOptions, done: (outcome: ReadOutcome) => void): void;
+  /** Runs `run` as soon as all rows that have been applied so far are readable, but not during this call. */
+  afterWrite(run: () => void): void;
   /** An upper bound on the replica's staleness in ms (R19). If it is undefined, use `read` instead. */
   stalenessMs(group: GroupId): number | undefined;
   transferLeader(group: GroupId, to: ReplicaId): void;

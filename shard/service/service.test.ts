@@ -97,6 +97,10 @@ class FakeHost {
     this.#soon(() => done(this.readRefusal ?? { kind: "ready" }));
   }
 
+  afterWrite(run: () => void): void {
+    clock.soon(run);
+  }
+
   view(): Pick<GroupView, "installing"> {
     return { installing: this.installing };
   }

@@ -115,6 +115,12 @@ export class TurnLoop {
     });
   }
 
+  /** Runs `run` once the rows of the current turn are readable. What it sends shares the turn's packets. */
+  afterWrite(run: () => void): void {
+    if (this.#working) this.#parts.callbacks.add(run);
+    else this.#parts.clock.soon(run);
+  }
+
   #turn(): void {
     const { failStop, engine, transport, stats, callbacks, outbox, applier, scheduler } = this.#parts;
     stats.turns += 1;

@@ -134,11 +134,11 @@ export class ChangesHandler {
     return this.#host.view(group)?.installing !== false;
   }
 
-  /** Schedules a check of a shard's polls. The rows of the current turn are not readable until it ends. */
+  /** Schedules a check of a shard's polls. The rows of the current turn are readable only at its end. */
   changesReady(group: GroupId): void {
     if (!this.#polls.has(group) || this.#due.has(group)) return;
     this.#due.add(group);
-    this.#gate.clock.soon(() => {
+    this.#host.afterWrite(() => {
       this.#due.delete(group);
       if (this.#closed) return;
       for (const poll of this.#polls.take(group)) this.#check(poll);
