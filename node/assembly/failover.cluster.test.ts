@@ -53,6 +53,29 @@ function fixture() {
 }
 
 describe("the gap after a node's process ends (R21)", () => {
+  it.each([1, 60, 125, 190])(
+    "R143: is no longer for a write that a resting leader takes along (%i ms)",
+    (ms) => {
+      const cluster = new TestCluster(["n1", "n2", "n3"], { partition: "range", shards: 1, replicas: 3 });
+      const group = cluster.put("a").shard ?? 0;
+      cluster.run(5_000 - ((cluster.clock.wallMicros() / 1_000) % 250) + ms);
+      const isLeader = (name: string): boolean => cluster.node(name).host.view(group)?.role === "leader";
+      const names = [...cluster.nodes.keys()];
+      const [leader = "", follower = ""] = [names.find(isLeader), names.find((name) => !isLeader(name))];
+      const { host } = cluster.node(leader);
+      const [startMs, proposed] = [cluster.clock.nowMs(), host.stats.commandsProposed];
+      let gapMs: number | undefined;
+      const done = ({ kind }: { readonly kind: string }): void => {
+        if (kind === "put") gapMs = cluster.clock.nowMs() - startMs;
+      };
+      cluster.write("a", "x", done, cluster.node(follower));
+      while (host.stats.commandsProposed === proposed) cluster.clock.step(Number.POSITIVE_INFINITY);
+      cluster.crash(leader);
+      cluster.until("the write has succeeded", () => gapMs !== undefined);
+      expect(gapMs).toBeLessThan(275);
+    },
+  );
+
   it("is the voters' wait of 220 ms and one election, under load", () => {
     const { load, gapMs } = fixture();
     load();

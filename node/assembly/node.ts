@@ -210,7 +210,8 @@ export class AssembledNode {
     ];
     const { nodeId, mesh, rpc, clusterVersion } = this;
     const knownNodes = (): readonly RouteNode[] => this.placement.knownNodes;
-    return assembleRouting({ ...this.#options, nodeId, mesh, rpc, seeds, clusterVersion, knownNodes });
+    const wake = (): void => this.host.wake();
+    return assembleRouting({ ...this.#options, nodeId, mesh, rpc, seeds, clusterVersion, knownNodes, wake });
   }
 
   #makeMesh(timing: HostTiming): Mesh {

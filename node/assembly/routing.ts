@@ -24,6 +24,8 @@ export interface RoutingParts {
   readonly supports?: number;
   /** The nodes that the process knows of without the routes. */
   readonly knownNodes?: () => readonly RouteNode[];
+  /** Ends the rest of a node (R143). */
+  readonly wake?: () => void;
   readonly transportLimits?: Partial<TransportLimits> | undefined;
 }
 
@@ -58,6 +60,7 @@ export function assembleRouting(parts: RoutingParts): Routing {
     cache: routes,
     clusterVersion,
     barrier: barrier.reason,
+    onAttempt: parts.wake,
     lastSeenMs: (node) => mesh.lastSeenMs(addressOf(node)),
     isSaturated: (node) => mesh.isPeerSaturated(addressOf(node)),
   });

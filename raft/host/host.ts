@@ -89,6 +89,11 @@ export class Host implements GroupHost {
     inbox.clear();
   }
 
+  /** Ends or postpones a rest, for work that involves none of this node's groups yet (R143). */
+  wake(): void {
+    this.#parts.ticks.wake();
+  }
+
   /** Transfers leaderships away from now on, and campaigns only if no other live voter can (R35). */
   drain(): void {
     const { failover, heartbeats, transfers } = this.#parts;

@@ -91,6 +91,8 @@ export interface RouterOptions {
   readonly lastSeenMs: (node: NodeId) => number | undefined;
   /** Whether that packet has said that the node has no CPU time left. Default: never. */
   readonly isSaturated?: (node: NodeId) => boolean;
+  /** Ends the node's rest. Its heartbeats are what notices a leader that dies during a call (R143). */
+  readonly onAttempt?: (() => void) | undefined;
 }
 
 /** What the HTTP server and the CPU meter of a node exchange (ADR 116). */
@@ -159,6 +161,7 @@ export class Router {
       logger,
       rpc,
       cache,
+      onAttempt: options.onAttempt,
       peers: new PeerHints(clock, options.lastSeenMs, options.isSaturated),
       wheel: new TimerWheel(clock),
       stats: this.stats,

@@ -73,6 +73,8 @@ export interface Context {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  /** Called for each attempt that is sent. A watch's long poll is none. */
+  readonly onAttempt?: (() => void) | undefined;
   readonly rpc: Pick<Rpc, "call" | "send" | "forget">;
   readonly cache: RouteCache;
   readonly peers: PeerHints;
@@ -393,6 +395,7 @@ export abstract class Call extends ShardCall {
     this.latest = attempt;
     this.attempts += 1;
     stats.attempts++;
+    this.context.onAttempt?.();
     rpc.send(addressOf(attempt.node), attempt.isRelayed ? relayMethod : this.method, attempt, bytes);
   }
 
