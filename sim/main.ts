@@ -28,6 +28,8 @@ import { planMixedRun, planStoreRun } from "./store-plan.ts";
 /** A normal run takes seconds. */
 const hangsAfterMs = 240_000;
 const fullSizeHangsAfterMs = 3_600_000;
+/** Simulating an idle minute takes up to a quarter of this. */
+const msPerIdleMinuteMax = 6_000;
 /** The default of `--seeds` with `--rate`. */
 const rateSeeds = 40;
 
@@ -134,7 +136,8 @@ async function search(seeds: Iterable<number>, options: SearchOptions): Promise<
   const clock = realClock();
   const endMs = minutes === undefined ? Number.POSITIVE_INFINITY : clock.nowMs() + minutes * 60_000;
   const total = new Totals();
-  const onRunStart = watchRuns(variant === "full-size" ? fullSizeHangsAfterMs : hangsAfterMs);
+  const runMsMax = variant === "full-size" ? fullSizeHangsAfterMs : hangsAfterMs;
+  const onRunStart = watchRuns(runMsMax + (idleMinutes ?? 0) * msPerIdleMinuteMax);
   for (const seed of seeds) {
     if (clock.nowMs() >= endMs) break;
     await releaseFinishedRuns();
