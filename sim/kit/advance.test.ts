@@ -148,16 +148,19 @@ it("skips a week between the jobs of a schedule in a few pauses, and the worker 
   expect(pauses).toBeLessThan(10);
 });
 
-it("a user's watch has no gap after a day", async () => {
-  const watch = kv.watch({ prefix: "watched/" }, { initial: true, onCompacted: "throw" });
-  const changes = watch[Symbol.asyncIterator]();
-  expect(await changes.next()).toMatchObject({ value: { type: "ready" } });
-  const next = changes.next();
-  await cluster.advance("1d");
-  await kv.put("watched/a", 1);
-  expect(await next).toMatchObject({ value: { type: "put" } });
-  await changes.return?.(undefined);
-});
+it.each(["watched/", "queues/{watched/0}/"])(
+  "a user's watch of %s has no gap after a day",
+  async (prefix) => {
+    const watch = kv.watch({ prefix }, { initial: true, onCompacted: "throw" });
+    const changes = watch[Symbol.asyncIterator]();
+    expect(await changes.next()).toMatchObject({ value: { type: "ready" } });
+    const next = changes.next();
+    await cluster.advance("1d");
+    await kv.put(`${prefix}a`, 1);
+    expect(await next).toMatchObject({ value: { type: "put" } });
+    await changes.return?.(undefined);
+  },
+);
 
 it("R111: a watch does not take the pause of its own node for an outage of a shard", async () => {
   await using alone = await startTestCluster({ nodes: 1, shards: 2 });

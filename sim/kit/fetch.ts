@@ -49,9 +49,10 @@ export function fetchFrom({ machines, time, userStreams, wallMs }: FetchOptions)
   };
 }
 
+/** A worker watches several prefixes within one partition of a queue. */
 function isOfWorker(query: URLSearchParams): boolean {
   const prefixes = query.getAll("prefix");
-  return prefixes.length > 0 && prefixes.every((prefix) => queueRangeOf(Buffer.from(prefix)) !== undefined);
+  return prefixes.length > 1 && prefixes.every((prefix) => queueRangeOf(Buffer.from(prefix)) !== undefined);
 }
 
 function responseOf(
