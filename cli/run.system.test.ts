@@ -257,6 +257,13 @@ describe("help, version and completion", () => {
     for (const { name } of commands) expect(out).toContain(name);
   });
 
+  it("the overview lists each command once, under its task, and begins with the everyday ones", async () => {
+    const { out } = await kvorum(["--help"]);
+    const listed = [...out.matchAll(/^ {2}(\S+) {2,}\S/gm)].map(([, name]) => name);
+    expect(listed.toSorted()).toEqual(commands.map(({ name }) => name).toSorted());
+    expect(out).toMatch(/Get started:\n {2}dev .*Read and write keys:\n {2}get .*Recover from a disaster:/s);
+  });
+
   it("version", async () => {
     expect((await kvorum(["version"])).out).toMatch(/^kvorum \d+\.\d+\.\d+ \(Node /);
   });

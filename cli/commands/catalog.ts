@@ -10,7 +10,7 @@ import { salvageKeyspaceId, salvagePartition, salvageShard } from "./server/salv
 import { standbyCommands } from "./standby/catalog.ts";
 import { tokensCommand } from "./tokens/command.ts";
 
-/** All commands, in the order of the help text. */
+/** All commands, in the order of the command reference. */
 export const commands: readonly Command[] = [
   {
     name: "dev",

@@ -1,18 +1,24 @@
 import { preferHistory, preferRange, restart, wait } from "../args/flags.ts";
 import { environmentName, type Setting } from "../args/setting.ts";
 import type { Command } from "../command.ts";
+import { commandGroups } from "./command-groups.ts";
 
 const columnsMax = 100;
 /** Switches whose `--no-` form the help must show. */
 const onByDefault: readonly unknown[] = [preferRange, preferHistory, restart, wait];
 
 export function overview(commands: readonly Command[]): string {
+  const summaries = new Map(commands.map(({ name, summary }) => [name, summary]));
+  const width = widthOf([...summaries.keys()]);
+  const sections = Object.entries(commandGroups).map(([heading, names]) => {
+    const rows = names.map((name) => [name, summaries.get(name) ?? ""] as const);
+    return `${heading}:\n${pairs(rows, width)}`;
+  });
   return `Usage: kvorum COMMAND [FLAGS]
 
 A sharded, replicated key-value store
 
-Commands:
-${pairs(commands.map(({ name, summary }) => [name, summary]))}
+${sections.join("\n")}
 Run kvorum COMMAND --help for flags and examples, or kvorum --version for the version.
 `;
 }
@@ -41,8 +47,10 @@ export function flagText(setting: Setting<unknown>): string {
 }
 
 /** Two columns, the second of which is wrapped. */
-function pairs(rows: readonly (readonly [string, string])[]): string {
-  const width = Math.max(...rows.map(([title]) => title.length));
+function pairs(
+  rows: readonly (readonly [string, string])[],
+  width = widthOf(rows.map(([title]) => title)),
+): string {
   const indent = " ".repeat(width + 4);
   return rows
     .map(
@@ -50,6 +58,10 @@ function pairs(rows: readonly (readonly [string, string])[]): string {
         `  ${title.padEnd(width)}  ${wrapped(text, columnsMax - indent.length).join(`\n${indent}`)}\n`,
     )
     .join("");
+}
+
+function widthOf(titles: readonly string[]): number {
+  return Math.max(...titles.map((title) => title.length));
 }
 
 function wrapped(text: string, width: number): readonly string[] {

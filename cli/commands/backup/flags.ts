@@ -44,7 +44,7 @@ export const follow: Setting<boolean> = switchSetting({
 export const keep: Setting<number> = durationSetting({
   flag: "keep",
   value: "TIME",
-  help: "with --follow, prune what only times older than TIME need, such as 14d (default: prune nothing)",
+  help: "with --follow, keep the last TIME restorable, such as 14d, and delete the rest (default: keep everything)",
 });
 export const baseEvery: Setting<number> = durationSetting({
   flag: "base-every",

@@ -15,7 +15,7 @@ export const rebuildCommands: readonly Command[] = [
   },
   {
     name: "open",
-    summary: "Open a cluster that was founded with --start-closed, without a rebuild",
+    summary: "Open a cluster that was created with --start-closed, without a rebuild",
     args: [],
     examples: ["kvorum open"],
     settings: [whileUnfinished, ...clientSettings],
