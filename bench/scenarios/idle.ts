@@ -41,12 +41,21 @@ async function serve(contender: Contender, run: Run): Promise<void> {
 
 async function idleTurn(contender: Contender, { idleSeconds, log }: Run) {
   const pids = contender.pids();
-  const total = (of: (pid: number) => number): number => pids.reduce((sum, pid) => sum + of(pid), 0);
-  const cpuUsBefore = total((pid) => usageOf(pid).cpuUs);
-  const wakeUpsBefore = total((pid) => usageOf(pid).wakeUps);
+  const before = totalUsageOf(pids);
   await pause(idleSeconds * 1000);
-  const cpuUs = (total((pid) => usageOf(pid).cpuUs) - cpuUsBefore) / idleSeconds;
-  const wakeUps = (total((pid) => usageOf(pid).wakeUps) - wakeUpsBefore) / idleSeconds;
+  const after = totalUsageOf(pids);
+  const cpuUs = (after.cpuUs - before.cpuUs) / idleSeconds;
+  const wakeUps = (after.wakeUps - before.wakeUps) / idleSeconds;
   log(`${labelOf(contender)}: ${(cpuUs / 1000).toFixed(1)} ms of CPU time a second`);
-  return { ...originOf(contender), cpuUs, wakeUps, bytes: total(residentBytes) };
+  const bytes = pids.reduce((sum, pid) => sum + residentBytes(pid), 0);
+  return { ...originOf(contender), cpuUs, wakeUps, bytes };
+}
+
+function totalUsageOf(pids: readonly number[]): { readonly cpuUs: number; readonly wakeUps: number } {
+  return pids
+    .map((pid) => usageOf(pid))
+    .reduce((sum, { cpuUs, wakeUps }) => ({ cpuUs: sum.cpuUs + cpuUs, wakeUps: sum.wakeUps + wakeUps }), {
+      cpuUs: 0,
+      wakeUps: 0,
+    });
 }
