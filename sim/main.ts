@@ -129,7 +129,9 @@ async function search(seeds: Iterable<number>, options: SearchOptions): Promise<
   const { hashing, minutes, idleMinutes, transactions, focus, convergence, variant, verbose } = options;
   const planOf = (seed: number): Plan => {
     const plan = transactions ? planStoreRun(seed) : planMixedRun(seed);
-    return idleMinutes === undefined ? plan : withIdle({ ...plan, early: false }, idleMinutes * 60_000);
+    if (idleMinutes === undefined) return plan;
+    const idleMs = idleMinutes * 60_000;
+    return withIdle({ ...plan, early: false, driftsFromMs: idleMs }, idleMs);
   };
   const idleFlag = idleMinutes === undefined ? "" : `--idle-minutes ${idleMinutes} `;
   const replayFlags = `${transactions ? "--transactions " : ""}${idleFlag}`;

@@ -116,6 +116,8 @@ export interface MachinesPlan {
   /** Rows must be fetched from the disk (R101). Default: all are in memory. */
   readonly coldReads?: ColdReads;
   readonly driftPpmMax: number;
+  /** When the clocks begin to drift. Hours of drift would exceed the skew that a cluster tolerates (R25). */
+  readonly driftsFromMs?: number;
   readonly wallOffsetMsMax: number;
   readonly pollMicrosMax: number;
   /** The fraction of process starts whose event loop reports no idle time. */

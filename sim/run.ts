@@ -21,6 +21,9 @@ import { allOf, keysOf } from "./workload/keys.ts";
 import { knownChanges, narrowWatch, Watcher } from "./workload/watcher.ts";
 import { Workload } from "./workload/workload.ts";
 
+/** The interval between the checks of all replicas during a long idle period. */
+const idleSampleMs = 15_000;
+
 export interface RunOptions {
   readonly assembly: Assembly;
   readonly mutant?: Mutant;
@@ -367,7 +370,9 @@ class Run {
       this.#cluster.checkTiling();
       samples += 1;
       if (samples % 4 === 0) this.#cluster.compareStates();
-      this.#clock.after(250, sample);
+      // A long idle period changes little, and would spend a tenth of its CPU time here.
+      const isIdleAhead = this.#clock.nowMs() + idleSampleMs < (this.#plan.idle?.ms ?? 0);
+      this.#clock.after(isIdleAhead ? idleSampleMs : 250, sample);
     };
     this.#clock.after(250, sample);
   }

@@ -27,6 +27,20 @@ describe("a node's clock", () => {
     expect(clock.nowMs() - zero).toBeCloseTo(220);
   });
 
+  it("keeps true time until its drift begins, and fires no timer early", () => {
+    const { world, clock } = make({ driftPpm: 100_000, driftsFromMs: 1_000 });
+    const zero = clock.nowMs();
+    let firedAfterMs = -1;
+    clock.after(1_050, () => {
+      firedAfterMs = clock.nowMs() - zero;
+    });
+    world.advance(1_000);
+    expect(clock.wallMicros()).toBe(world.wallMicros());
+    world.advance(100);
+    expect(clock.nowMs() - zero).toBeCloseTo(1_110);
+    expect(firedAfterMs).toBeGreaterThanOrEqual(1_050);
+  });
+
   it("has a wall clock that jumps and a monotonic one that does not", () => {
     const { world, clock } = make({ wallOffsetMicros: 5000 });
     const monotonic = clock.nowMs();

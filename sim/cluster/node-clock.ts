@@ -4,6 +4,8 @@ import { isDamage } from "#storage";
 export interface NodeClockOptions {
   /** The drift of the node's oscillator, in parts per million. */
   readonly driftPpm: number;
+  /** Until this time of the world, the oscillator is corrected, as by NTP. Default: 0. */
+  readonly driftsFromMs?: number | undefined;
   /** The initial offset of the wall clock from true time, in µs. */
   readonly wallOffsetMicros: number;
   /** The maximum duration of an event loop poll, in µs. Each duration is random, so that nodes interleave. */
@@ -32,6 +34,7 @@ export class NodeClock implements Clock {
   readonly #random: Random;
   readonly #onUncaughtDamage: (() => void) | undefined;
   readonly #rate: number;
+  readonly #driftsFromMs: number;
   readonly #pollMicrosMax: number;
   readonly #busy: boolean;
   /** The world's time at process start, and this clock's arbitrary reading at that moment. */
@@ -50,6 +53,7 @@ export class NodeClock implements Clock {
     this.#random = random;
     this.#onUncaughtDamage = options.onUncaughtDamage;
     this.#rate = 1 + options.driftPpm / 1_000_000;
+    this.#driftsFromMs = options.driftsFromMs ?? 0;
     this.#pollMicrosMax = options.pollMicrosMax;
     this.#busy = options.busy;
     this.#startMs = world.nowMs();
@@ -58,16 +62,24 @@ export class NodeClock implements Clock {
   }
 
   nowMs(): number {
-    return this.#zeroMs + (this.#world.nowMs() - this.#startMs) * this.#rate;
+    return this.#zeroMs + this.#elapsedMs();
+  }
+
+  #elapsedMs(): number {
+    const worldMs = this.#world.nowMs() - this.#startMs;
+    const correctedMs = Math.min(worldMs, Math.max(0, this.#driftsFromMs - this.#startMs));
+    return correctedMs + (worldMs - correctedMs) * this.#rate;
   }
 
   wallMicros(): number {
-    const elapsedMicros = (this.#world.nowMs() - this.#startMs) * this.#rate * 1000;
+    const elapsedMicros = this.#elapsedMs() * 1000;
     return this.#wallStartMicros + this.#wallJumpsMicros + Math.floor(elapsedMicros);
   }
 
   after(delayMs: number, run: () => void): Cancel {
-    return this.#schedule(delayMs > 0 ? delayMs / this.#rate + roundingMs : 0, run);
+    // The drift may begin during the delay, and no timer may fire early.
+    const rate = this.#world.nowMs() < this.#driftsFromMs ? Math.min(1, this.#rate) : this.#rate;
+    return this.#schedule(delayMs > 0 ? delayMs / rate + roundingMs : 0, run);
   }
 
   soon(run: () => void): void {

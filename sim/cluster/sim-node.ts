@@ -166,6 +166,7 @@ export class SimNode implements Endpoint {
     const site: MutantSite = { node: this.name, start: this.#starts, isCopy: copy !== undefined, random };
     const clock = new NodeClock(world.clock, random.fork("clock"), {
       driftPpm: random.below(2 * plan.driftPpmMax + 1) - plan.driftPpmMax,
+      driftsFromMs: plan.driftsFromMs,
       wallOffsetMicros: this.#wallOffsetMicros,
       pollMicrosMax: plan.pollMicrosMax,
       busy: random.fork("busy").chance(plan.busyShare),
