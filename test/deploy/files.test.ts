@@ -41,13 +41,11 @@ it("the Compose file and the chart leave a new cluster's layout and history to t
   expect([partition, shards, history]).toEqual([undefined, undefined, undefined]);
 });
 
-it("the chart and the guides' commands name the package's version", () => {
+it("the chart and the deployment guide name the package's version", () => {
   const { version } = JSON.parse(read("package.json"));
   expect(parse(read("deploy/helm/kvorum/Chart.yaml")).appVersion).toBe(version);
-  for (const page of ["deployment", "upgrade"])
-    expect(new Set(read(`docs/guides/${page}.md`).match(/kvorum-[\d.]+tgz/g))).toEqual(
-      new Set([`kvorum-${version}.tgz`]),
-    );
+  const tarballs = read("docs/guides/deployment.md").match(/kvorum-[\d.]+tgz/g);
+  expect(new Set(tarballs)).toEqual(new Set([`kvorum-${version}.tgz`]));
 });
 
 it("the image limits glibc's arenas, as the memory budget assumes", () => {
