@@ -97,6 +97,25 @@ describe("mutations (R24)", () => {
     expect(fixture.rpc.of(adminMethod).map(keyOf)).toEqual(["mine", undefined, undefined, undefined]);
   });
 
+  it("one that is in flight when the router closes has an unknown outcome, unlike one between attempts", () => {
+    const fixture = new Fixture();
+    const waiting = send(fixture, 5_000, change);
+    answer(fixture.rpc.of(adminMethod).at(-1), { kind: "not_leader" });
+    const inFlight = send(fixture, 5_000, change);
+    fixture.router.close();
+    expect(waiting).toMatchObject([{ code: "unavailable", outcome: "not_applied" }]);
+    expect(inFlight).toMatchObject([{ code: "timeout", outcome: "unknown" }]);
+  });
+
+  it("a response that does not decode leaves the outcome unknown", () => {
+    const fixture = new Fixture();
+    const outcomes = send(fixture, 5_000, change);
+    fixture.rpc.of(adminMethod).at(-1)?.reply(Uint8Array.of(0xc1));
+    fixture.clock.advance(100);
+    answer(fixture.rpc.of(adminMethod).at(-1), { kind: "error", code: "blocked", detail: "no" });
+    expect(outcomes).toMatchObject([{ code: "blocked", outcome: "unknown" }]);
+  });
+
   it("a rejection is not_applied; after a lost attempt the outcome is unknown", () => {
     const refusal: AdminResponse = { kind: "error", code: "blocked", detail: "no" };
     const fixture = new Fixture();

@@ -51,6 +51,7 @@ export class AdminCall {
   readonly #isMutation: boolean;
   #attempts = 0;
   #rotation = 0;
+  #isInFlight = false;
   #mayBeApplied = false;
   /** Placement's reason for being unavailable. Reported at the deadline. */
   #undecided: string | undefined;
@@ -90,7 +91,9 @@ export class AdminCall {
     this.#attempts += 1;
     const node = nodeOf(to);
     const sentAtMs = clock.nowMs();
+    this.#isInFlight = true;
     this.#send(to, Math.min(attemptMs, leftMs), (result) => {
+      this.#isInFlight = false;
       if (this.#finished) return;
       if (!result.ok && node !== undefined) {
         peers.clearRelay(node);
@@ -121,6 +124,8 @@ export class AdminCall {
 
   expire(detail: string): void {
     if (this.#finished) return;
+    // A router that closes does not wait for its attempt, which placement may still apply (R24).
+    if (this.#isInFlight && this.#isMutation) this.#mayBeApplied = true;
     const isLate = this.#pending !== undefined || (this.#mayBeApplied && this.#undecided === undefined);
     const message = this.#pending ?? this.#undecided ?? detail;
     this.#finish({ kind: "error", code: isLate ? "timeout" : "unavailable", detail: message });
@@ -132,7 +137,10 @@ export class AdminCall {
       stats.malformed++;
       logger.warn({ node, err }, "malformed response from placement");
     });
-    if (response === undefined) return this.#tryNextMember(node);
+    if (response === undefined) {
+      if (this.#isMutation) this.#mayBeApplied = true;
+      return this.#tryNextMember(node);
+    }
     if (response.kind === "error" && response.code === "unavailable") {
       // The leader just lost leadership, or is waiting for node reports. Its proposal may still commit.
       if (this.#isMutation) this.#mayBeApplied = true;
