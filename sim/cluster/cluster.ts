@@ -110,7 +110,8 @@ export class SimCluster {
     const shards = this.nodes
       .map(({ process }) => process?.placement()?.shards)
       .find((seen) => seen !== undefined);
-    if (shards === undefined) return false;
+    // A new shard may start with a vacancy, and then survives the loss of no other voter (R31).
+    if (shards === undefined || this.admin.mayBeCreating) return false;
     const others = this.nodes.filter((node) => node !== lost);
     if (!this.#placementKeepsQuorum(others)) return false;
     return shards.every(({ id, replicas }) => {

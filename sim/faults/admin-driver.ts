@@ -25,6 +25,8 @@ export class AdminDriver {
   #requests = 0;
   /** The deadlines of the drains and decommissions without a response. A crashed node never sends one. */
   readonly #leaving = new Set<{ readonly untilMs: number }>();
+  /** The deadlines of the creations of keyspaces that placement has not accepted. */
+  readonly #creating = new Set<{ readonly untilMs: number }>();
 
   constructor(world: World, cluster: ClusterView) {
     this.#world = world;
@@ -99,7 +101,14 @@ export class AdminDriver {
   }
 
   createKeyspace(parameters: Readonly<Record<string, unknown>>): void {
-    this.#submit("keyspaces.create", parameters);
+    const request = { untilMs: this.#world.clock.nowMs() + adminTimeoutMs };
+    this.#creating.add(request);
+    this.#submit("keyspaces.create", parameters, (ok) => ok && this.#creating.delete(request));
+  }
+
+  /** Whether placement may be about to commit shards that it does not list yet. */
+  get mayBeCreating(): boolean {
+    return this.#creating.values().some(({ untilMs }) => this.#world.clock.nowMs() < untilMs);
   }
 
   /** Changes cluster settings, retrying until the change is accepted. */
