@@ -74,7 +74,10 @@ export class LoadCheck {
       // The transfer may have ended since the last poll, and the work of a leader is the same on every node.
       if (group?.leader === undefined) return;
       // A move that has followed it may have taken the reads to another replica.
-      if (!group.members.some(({ node }) => node.id === from)) return;
+      const isMoving = cluster.log.operations.some(
+        (one) => one.group === shard && one.kind === "move_replica",
+      );
+      if (isMoving || !group.members.some(({ node }) => node.id === from)) return;
       share += demandOf(group.requestsAt(group.leader)).leaderCores / cluster.cpus.of(from).capacityCores;
     }
     if (share < reliefShareMin) throw new Violation("R124", `a transfer relieves no node: ${reason}`);
