@@ -49,6 +49,13 @@ export function changingNodes(model: Model): Set<NodeId> {
   return nodes;
 }
 
+/** The moves of replicas whose effect the reported load of their targets may not show yet. */
+export function unreportedMoves(model: Model): { readonly shard: GroupId; readonly to: NodeId }[] {
+  return recentOperations(model, "replicas", movedMs).flatMap(({ row: { group, move, state } }) =>
+    move?.to === undefined || state === "failed" ? [] : { shard: group, to: move.to },
+  );
+}
+
 function changesLoad(model: Model, { row, ageMs }: RecentOperation): boolean {
   if (row.state === "failed") return false;
   if (row.kind === "split") return row.trigger === "load" && ageMs < splitMs;

@@ -106,6 +106,15 @@ describe("load moves to the nodes that have room (R124)", () => {
     fixture.expectRest();
   });
 
+  it("balancing by count returns no reads to the node at which all clients arrive", () => {
+    const fixture = new Fixture(6, twoCopysets);
+    fixture.load({ ...reads(0.1), readsAt: 1 }, ...fixture.cluster.shards.map(({ id }) => id));
+    fixture.cluster.run(300_000);
+    expect(fixture.shares[0]).toBeLessThan(0.8);
+    fixture.expectRest();
+    fixture.expectRest();
+  });
+
   it("a transfer is preferred to a copy", () => {
     const fixture = new Fixture(6, twoCopysets);
     fixture.load(reads(0.45), 1, 4);
