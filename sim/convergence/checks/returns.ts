@@ -53,8 +53,11 @@ export class ReturnCheck {
     if (operation.kind === "merge" || operation.kind === "remove_learner") return;
     const isForSafety = operation.kind === "replica_count" || operation.kind === "repair";
     if (change.kind === "added" && isForSafety && this.#lackedNodes.has(shard)) return;
-    if (change.kind === "added" && targetsOf(cluster, cluster.group(change.group)).length === 0)
+    if (change.kind === "added" && targetsOf(cluster, cluster.group(change.group)).length === 0) {
       this.#lackedNodes.add(shard);
+      // A replica must leave a full disk, even if its only target is a node that it has left (R39).
+      if (operation.reason.includes("is low on disk space")) return;
+    }
     if (change.kind === "added") this.#arrive(`a replica of ${shard}`, change.node, operation);
     if (change.kind !== "removed") return;
     this.#leave(`a replica of ${shard}`, change.node, operation);
