@@ -204,7 +204,7 @@ it("encrypts every object so that age opens it, and rotates its key (R96)", asyn
   expect(content).toMatch(/hidden-1.*hidden-2.*hidden-3/s);
   const { metaData } = await client.statObject("backups", objects.at(-1)?.name ?? "");
   expect(metaData["x-amz-server-side-encryption"]).toBe("AES256");
-  for (const file of ["", addKey("other.key")]) {
+  for (const file of [undefined, addKey("other.key")]) {
     const { code, err } = await own.run(`backup ${archive} --follow`, { KVORUM_ENCRYPTION_KEY_FILE: file });
     expect({ code, err }).toEqual({ code: 1, err: expect.stringMatching(/is encrypted|no key in/) });
   }

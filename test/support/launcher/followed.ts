@@ -41,7 +41,10 @@ export class FollowedCluster {
     return new FollowedCluster(scope, dev, folder, `http://127.0.0.1:${ports.http}`, environment);
   }
 
-  run(command: string, environment: Readonly<Record<string, string>> = {}): Promise<CommandResult> {
+  run(
+    command: string,
+    environment: Readonly<Record<string, string | undefined>> = {},
+  ): Promise<CommandResult> {
     const options = { folder: this.#folder, environment: { ...this.#environment, ...environment } };
     return runCommand(process.execPath, [kvorumMain, ...command.split(" ")], options);
   }
