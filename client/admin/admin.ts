@@ -11,7 +11,8 @@ import { stringify } from "../values/json-text.ts";
 
 type Returns<Name extends SchemaName> = Promise<ApiType<Name>>;
 type List<Name extends SchemaName> = Promise<readonly ApiType<Name>[]>;
-type Fields<Name extends SchemaName> = ApiType<Name>;
+// A mapped type keeps its name in editors and in the reference, where an alias would show the whole schema.
+type Fields<Name extends SchemaName> = { [Field in keyof ApiType<Name>]: ApiType<Name>[Field] };
 /** @inline */
 type None = Readonly<Record<string, never>>;
 
