@@ -6,8 +6,8 @@ import { kvorumMain } from "../support/launcher/root.ts";
 import { until } from "../support/wait.ts";
 import { CheckedLoad, say, scrubProblems, untilRaised } from "./checked-load.ts";
 
-/** Beside nodes of cluster version 1, the node also reports that it awaits a quorum. */
-const procedure = /stop all nodes.* for n2, n3;/;
+/** The nodes are listed as they have joined. Beside cluster version 1, the text also names a quorum. */
+const procedure = /stop all nodes.* for (?:n2, n3|n3, n2);/;
 /** How long the mistake lasts, ms. In that time, the older placement would give the new node leaderships. */
 const mistakeMs = 15_000;
 
