@@ -115,7 +115,7 @@ export class CpuLoads {
     this.#shards.set(id, { ...shard, readCores, leader: shard.leader === from ? to : shard.leader });
   }
 
-  /** Keeps balancing by count and size from using this much of a node's spare capacity. */
+  /** Withholds this much of a node's spare capacity from `allowsMove`. Transfers of leaders may use it. */
   reserve(id: NodeId, cores: number): void {
     this.#reserved.set(id, (this.#reserved.get(id) ?? 0) + cores);
   }
