@@ -16,6 +16,8 @@ export interface Fetch {
    * @param read - must have no effect before its last engine read, because it runs again from its start
    */
   attempt<T>(read: () => T): T | typeof missed;
+  /** The most rows that the scans which have missed in the current attempt would fetch. */
+  readonly missedScanRows: number;
   /**
    * Fetches what the last attempt missed.
    * @param queue - fetches of one queue are served in order, and the queues in turn
@@ -42,6 +44,7 @@ export interface Fetches {
 
 const noFetch: Fetch = {
   attempt: (read) => read(),
+  missedScanRows: 0,
   wait: () => {},
   isWaiting: false,
   isExhausted: true,

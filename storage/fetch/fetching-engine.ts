@@ -66,7 +66,7 @@ export class FetchingEngine extends EngineWrapper {
     const value = held === missed ? this.#reader.peek(family, key) : held;
     if (value !== missed) return value;
     if (misses !== undefined) {
-      misses.push({ family, key: keyText(key) });
+      misses.reads.push({ family, key: keyText(key) });
       return missed;
     }
     reads.blocking += 1;
@@ -95,7 +95,8 @@ export class FetchingEngine extends EngineWrapper {
     const page = ranges?.scan(read) ?? { rows: [], finished: false, rest: read };
     if (page.rest === undefined) return page;
     if (misses !== undefined) {
-      misses.push(page.rest);
+      misses.reads.push(page.rest);
+      misses.scanRows += page.rest.limit;
       throw missed;
     }
     reads.blocking += 1;

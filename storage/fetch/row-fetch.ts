@@ -4,6 +4,13 @@ import { type Fetch, missed } from "../contract/fetch.ts";
 import type { FetchLimits } from "../limits/fetch.ts";
 import type { FetchScheduler, Wait } from "./scheduler.ts";
 
+/** The reads that one attempt has missed. */
+interface Misses {
+  readonly reads: DiskRead[];
+  /** The sum of the limits of its scans. */
+  scanRows: number;
+}
+
 /** What the fetches of an engine share. */
 export interface FetchContext {
   readonly scheduler: FetchScheduler;
@@ -13,15 +20,15 @@ export interface FetchContext {
   /** The fetch whose `attempt` or `run` is on the stack. */
   current: Fetch | undefined;
   /** Collects the reads that miss. Undefined outside an attempt, where such a read blocks. */
-  misses: DiskRead[] | undefined;
+  misses: Misses | undefined;
 }
 
 export class RowFetch implements Fetch {
   isWaiting = false;
   isExhausted = false;
   readonly #context: FetchContext;
-  /** The reads that the last attempt missed. */
-  #misses: DiskRead[] | undefined;
+  /** Those of the last attempt. */
+  #misses: Misses | undefined;
   #waits = 0;
 
   constructor(context: FetchContext) {
@@ -29,7 +36,7 @@ export class RowFetch implements Fetch {
   }
 
   attempt<T>(read: () => T): T | typeof missed {
-    this.#misses = [];
+    this.#misses = { reads: [], scanRows: 0 };
     try {
       return this.#asCurrent(read, this.#misses);
     } catch (error) {
@@ -39,11 +46,15 @@ export class RowFetch implements Fetch {
     }
   }
 
+  get missedScanRows(): number {
+    return this.#misses?.scanRows ?? 0;
+  }
+
   run<T>(work: () => T): T {
     return this.#asCurrent(work, undefined);
   }
 
-  #asCurrent<T>(work: () => T, ownMisses: DiskRead[] | undefined): T {
+  #asCurrent<T>(work: () => T, ownMisses: Misses | undefined): T {
     const context = this.#context;
     const { current, misses } = context;
     context.current = this;
@@ -58,7 +69,7 @@ export class RowFetch implements Fetch {
 
   wait(queue: string, ready: () => void, timeoutMs: number = Number.POSITIVE_INFINITY): void {
     const { scheduler, clock, limits } = this.#context;
-    const reads = this.#withReadAhead(withoutRepeatedKeys(this.#misses ?? [])).reverse();
+    const reads = this.#withReadAhead(withoutRepeatedKeys(this.#misses?.reads ?? [])).reverse();
     invariant(reads.length > 0 && !this.isWaiting, "a fetch waits once after a miss");
     this.#misses = undefined;
     this.#context.reads.background += reads.length;

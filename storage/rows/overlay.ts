@@ -64,6 +64,8 @@ export class OverlayBatch implements Batch {
   readonly batch: Batch;
   /** The bytes of all values that were read through the overlay so far. */
   readBytes = 0;
+  /** The rows that its scans have returned so far. */
+  scannedRows = 0;
   readonly #engine: Engine;
   /** All changes. A family is indexed only when it is read, because most never are. */
   readonly #changes = new OpBatch();
@@ -185,6 +187,7 @@ export class OverlayBatch implements Batch {
     const page =
       changes.length === 0 ? stored : pageOf(overlaid(older, inOrder(changes, reverse), reverse), options);
     for (const { length } of page.rows) this.readBytes += length;
+    this.scannedRows += page.rows.length / 2;
     return page;
   }
 

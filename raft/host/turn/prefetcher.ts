@@ -4,10 +4,16 @@ import type { Group } from "../group/group.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import { withinBytes } from "../log/log-store.ts";
 
-/** The entries that share a fetch. All of them wait for its end. */
-const entryBytesMax = 512 * 1024;
-/** A turn starts no further entry after its entries and their dry runs have read this much (R115). */
-const turnReadBytesMax: number = 32 * 2 ** 20;
+/**
+ * Limits the entries that share a fetch. All of them wait for its end. One turn must be able to apply them,
+ * because the fetch ends with that turn, and the next would read their rows again.
+ */
+const fetchMax = { entryBytes: 512 * 1024, scannedRows: 1024 } as const;
+/**
+ * A turn starts no further entry after its entries and their dry runs have read this much (R115). The rows
+ * count too: a slice of a range delete is a tiny entry, and a small row takes far more memory than its bytes.
+ */
+const turnMax = { readBytes: 32 * 2 ** 20, scannedRows: 4 * fetchMax.scannedRows } as const;
 
 export interface PrefetcherParts {
   readonly engine: Engine;
@@ -55,13 +61,13 @@ export class Prefetcher {
     const completed = this.#completed.get(group);
     const rowFetch = completed?.rowFetch ?? this.#parts.engine.fetches.begin();
     for (const [at, entry] of entries.entries()) {
-      if (tx.readBytes >= turnReadBytesMax) return { rest: entries.slice(at), isTurnFull: true };
+      if (isTurnFull(tx)) return { rest: entries.slice(at), isTurnFull: true };
       // Another fetch for the same entry would reach the same limit.
       const mayBlock = rowFetch.isExhausted && entry.index === completed?.first;
       if (!mayBlock && rowFetch.attempt(() => prefetch(group, entry, tx)) === missed) {
         const rest = entries.slice(at);
         const continues = completed !== undefined && entry.index <= completed.last && !rowFetch.isExhausted;
-        const next = continues ? completed : this.#begin(group, withinBytes(rest, entryBytesMax), tx);
+        const next = continues ? completed : this.#begin(group, withinBytes(rest, fetchMax.entryBytes), tx);
         if (next !== undefined) {
           this.#wait(group, next);
           return { rest, isTurnFull: false };
@@ -80,18 +86,20 @@ export class Prefetcher {
   }
 
   /**
-   * Collects the misses of all entries, so that they are read in parallel.
+   * Collects the misses of the first entries, so that they are read in parallel.
    * @returns undefined if the rows have reached memory meanwhile
    */
   #begin(group: Group, entries: readonly Entry[], tx: OverlayBatch): Prefetch | undefined {
     const rowFetch = this.#parts.engine.fetches.begin();
+    const first = (entries[0] as Entry).index;
+    let last = first;
     const result = rowFetch.attempt(() =>
-      readEach(entries, (entry) => {
-        if (entry === entries[0] || tx.readBytes < turnReadBytesMax) prefetch(group, entry, tx);
+      readEach(entriesThatShare(entries, rowFetch, tx), (entry) => {
+        last = entry.index;
+        prefetch(group, entry, tx);
       }),
     );
-    const first = (entries[0] as Entry).index;
-    return result === missed ? { rowFetch, first, last: first + entries.length - 1 } : undefined;
+    return result === missed ? { rowFetch, first, last } : undefined;
   }
 
   #wait(group: Group, prefetch: Prefetch): void {
@@ -102,6 +110,18 @@ export class Prefetcher {
       scheduler.enqueue(group);
       scheduler.schedule();
     });
+  }
+}
+
+function isTurnFull({ readBytes, scannedRows }: OverlayBatch): boolean {
+  return readBytes >= turnMax.readBytes || scannedRows >= turnMax.scannedRows;
+}
+
+/** Yields the first entry, and further ones until their dry runs have filled the turn or the fetch. */
+function* entriesThatShare(entries: readonly Entry[], rowFetch: Fetch, tx: OverlayBatch): Generator<Entry> {
+  for (const entry of entries) {
+    yield entry;
+    if (isTurnFull(tx) || rowFetch.missedScanRows >= fetchMax.scannedRows) return;
   }
 }
 
