@@ -21,7 +21,6 @@ import type { Host, StateMachine, StateMachineFactory } from "#raft/host";
 import { HostCluster, type HostClusterOptions } from "#raft/host/testing";
 import { type Logger, silentLogger } from "#runtime";
 import type { Engine } from "#storage";
-import { type ColdReads, openCold, openMemory } from "#storage/testing";
 import type { LogCommand } from "../apply/command.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { ShardService } from "../service/service.ts";
@@ -45,8 +44,6 @@ export interface TestNode {
 export interface ClusterOptions extends HostClusterOptions {
   readonly seed: number;
   readonly nodes: number;
-  /** Makes the reads of a node miss. The object may change while the node runs. */
-  readonly coldReads?: (node: NodeId) => ColdReads;
   /** Wraps each state machine, to inject a bug. */
   readonly wrap?: (machine: StateMachine) => StateMachine;
   /** The log commands that a node's build supports; called when the node starts. */
@@ -83,9 +80,7 @@ export class ShardCluster extends HostCluster<ClusterOptions> {
 
   boot(id: NodeId): void {
     const { clock } = this;
-    const base = openMemory(this.disk(id), { clock });
-    const cold = this.options.coldReads?.(id);
-    const engine = cold === undefined ? base : openCold(base, cold, clock, this.random.fork(`reads${id}`));
+    const engine = this.openEngine(id);
     const caller = new ServiceCaller();
     const { commands, clusterVersion = () => supportedClusterVersion, requestLimits } = this.options;
     const service = new ShardService({

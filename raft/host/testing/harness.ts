@@ -1,7 +1,6 @@
 import type { GroupId, NodeId, ReplicaId } from "#proto";
 import type { ConfState } from "#raft/core";
 import type { Engine } from "#storage";
-import { type ColdReads, openCold, openMemory } from "#storage/testing";
 import type { HostOptions } from "../options.ts";
 import { ListMachine } from "./list-machine.ts";
 import { HostCluster, type HostClusterOptions } from "./virtual-cluster.ts";
@@ -15,8 +14,6 @@ import { HostCluster, type HostClusterOptions } from "./virtual-cluster.ts";
 export interface HarnessOptions extends HostClusterOptions {
   readonly seed?: number;
   readonly groups?: number;
-  /** Makes the reads of all nodes miss. */
-  readonly coldReads?: ColdReads;
   readonly makeCore?: HostOptions["makeCore"];
   /** Called for each state machine when it is created. */
   readonly onMachine?: (node: NodeId, group: GroupId, machine: ListMachine) => void;
@@ -32,9 +29,8 @@ export class HostHarness extends HostCluster<HarnessOptions> {
   }
 
   boot(node: NodeId): void {
-    const { onMachine, makeCore, coldReads } = this.options;
-    const base = openMemory(this.disk(node), { clock: this.clock });
-    const engine = coldReads ? openCold(base, coldReads, this.clock, this.random.fork(`reads${node}`)) : base;
+    const { onMachine, makeCore } = this.options;
+    const engine = this.openEngine(node);
     const host = this.createHost(node, {
       engine,
       factory: {

@@ -1,6 +1,7 @@
 import type { GroupId, NodeId } from "#proto";
 import { type Clock, type Random, seededRandom, silentLogger, VirtualClock } from "#runtime";
-import { type CrashOptions, MemoryDisk } from "#storage/testing";
+import type { Engine } from "#storage";
+import { type ColdReads, type CrashOptions, MemoryDisk, openCold, openMemory } from "#storage/testing";
 import { Mesh, type Transport } from "#transport";
 import { SimNetwork } from "#transport/testing";
 import { defaultLimits, defaultTiming, type HostLimits } from "../config.ts";
@@ -72,6 +73,8 @@ export interface HostClusterOptions {
   readonly limits?: Partial<HostLimits>;
   /** Draws the duration of each sync, in ms. */
   readonly syncDelayMs?: (random: Random) => number;
+  /** Makes the reads of a node miss. The object may change while the node runs. */
+  readonly coldReads?: (node: NodeId) => ColdReads;
   /** Wraps a host's transport. */
   readonly tap?: (node: NodeId, transport: Transport) => Transport;
   /** Makes the clock of a starting host and its transport. By default they use the cluster's. */
@@ -122,6 +125,13 @@ export abstract class HostCluster<Options extends HostClusterOptions> extends Vi
       this.disks.set(node, disk);
       this.boot(node);
     }
+  }
+
+  protected openEngine(node: NodeId): Engine {
+    const { clock } = this;
+    const base = openMemory(this.disk(node), { clock });
+    const cold = this.options.coldReads?.(node);
+    return cold === undefined ? base : openCold(base, cold, clock, this.random.fork(`reads${node}`));
   }
 
   /** Connects a node to the network and creates its host, which the caller starts. */

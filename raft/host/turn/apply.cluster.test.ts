@@ -49,7 +49,7 @@ it.each([
   const turns = new Map<OverlayBatch, number>();
   let [follower, scannedRows] = [0, 0];
   const h = withLeaders({
-    coldReads: { missShare: disk.missShare, delayMsMax: 1 },
+    coldReads: () => ({ missShare: disk.missShare, delayMsMax: 1 }),
     onMachine: (node, _, machine) => {
       const apply = machine.apply.bind(machine);
       const prefetch = (entry: Entry, tx: OverlayBatch) => {
