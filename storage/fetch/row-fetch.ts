@@ -27,7 +27,7 @@ export class RowFetch implements Fetch {
   isWaiting = false;
   isExhausted = false;
   readonly #context: FetchContext;
-  /** Those of the last attempt. */
+  /** The reads that the last attempt missed. */
   #misses: Misses | undefined;
   #waits = 0;
 
