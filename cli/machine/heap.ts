@@ -1,4 +1,4 @@
-/** Sizes V8's heap in a running process. V8 reads these flags again at each collection. @module */
+/** Sizes V8's heap in a running process. V8 reads these flags again at each use. @module */
 import { constants, type PerformanceEntry, PerformanceObserver } from "node:perf_hooks";
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from "node:v8";
 import { roomyBytes } from "./memory.ts";
@@ -24,12 +24,16 @@ const fullCollectionIntervalMsMin = 5_000;
  *
  * Marking starts when most of that headroom is used. V8's own rule starts it as soon as the largest young
  * generation would not fit, which on a small budget is after nearly every scavenge.
+ *
+ * The main thread frees the memory of each compilation. V8's compiler threads do so only when no function
+ * waits for them, so the first requests to a busy node would leave a peak of tens of MiB in the allocator.
  */
 export function sizeHeapForServer(memoryBytes: number | undefined): void {
   const isRoomy = memoryBytes === undefined || memoryBytes >= roomyBytes;
   const percentMax = isRoomy ? 300 : 100;
   setFlagsFromString(`--heap-growing-percent=${percentMax}`);
   setFlagsFromString(`--incremental-marking-soft-trigger=${markingTriggerPercent}`);
+  setFlagsFromString("--no-maglev-destroy-on-background");
   if (memoryBytes === undefined) return;
   limitOldGeneration(memoryBytes, percentMax);
   limitSemiSpace(memoryBytes / budgetPerSemiSpace);

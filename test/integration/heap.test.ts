@@ -75,3 +75,30 @@ it("a small memory budget limits the buffers that await a full collection", asyn
   expect(small).toBeLessThan(boundMib);
   expect(roomy).toBeGreaterThan(boundMib);
 });
+
+/** @returns the peak of V8's allocations outside the heap, in MiB, while many functions turn hot at once */
+async function compilerMibAfter(call: string) {
+  const code = `import { getHeapStatistics } from "node:v8";
+    import * as heap from "./dist/cli/machine/heap.js";
+    heap.${call};
+    const body = Array.from({ length: 100 }, (_, n) => "if (o.a > " + n + ") o.b = (o.b + o.a) | 0;").join("");
+    let waiting = Array.from({ length: 300 }, (_, n) => new Function("o", body + "return " + n));
+    const operand = { a: 100, b: 0 };
+    while (waiting.length > 0) {
+      for (const run of waiting) run(operand);
+      waiting = waiting.filter((run) => !%ActiveTierIsMaglev(run));
+    }
+    console.log(getHeapStatistics().peak_malloced_memory);`;
+  // Without the last tier, each function stays at the tier that the loop waits for.
+  const flags = ["--allow-natives-syntax", "--no-turbofan", "--input-type=module"];
+  const { out, err } = await runCommand(process.execPath, [...flags, "-e", code], { folder: root });
+  expect(err).toBe("");
+  return Number(out) / mebibyte;
+}
+
+it("a server frees the memory of each compilation while others are waiting", async () => {
+  const mib = await compilerMibAfter(`sizeHeapForServer(${384 * mebibyte})`);
+  // All compilations together take over twice this bound.
+  expect(mib).toBeGreaterThan(0);
+  expect(mib).toBeLessThan(150);
+});
