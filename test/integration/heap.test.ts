@@ -4,8 +4,16 @@ import { root } from "../support/launcher/root.ts";
 
 const mebibyte = 2 ** 20;
 
+/** Runs a module in a process of its own. @returns the number of bytes that it prints, in MiB */
+async function mibPrintedBy(code: string, flags: readonly string[]) {
+  const args = [...flags, "--input-type=module", "-e", code];
+  const { out, err } = await runCommand(process.execPath, args, { folder: root });
+  expect(err).toBe("");
+  return Number(out) / mebibyte;
+}
+
 /** @returns the largest semi-space, in MiB, while short-lived objects survive their first collection */
-async function semiSpaceMibAfter(call: string) {
+function semiSpaceMibAfter(call: string) {
   const code = `import { getHeapSpaceStatistics } from "node:v8";
     import { setImmediate } from "node:timers/promises";
     import * as heap from "./dist/cli/machine/heap.js";
@@ -20,10 +28,7 @@ async function semiSpaceMibAfter(call: string) {
     }
     console.log(largest);`;
   // The limit must not depend on the host. Pretenuring would move the load out of the young generation.
-  const flags = ["--max-semi-space-size=64", "--no-allocation-site-pretenuring", "--input-type=module"];
-  const { out, err } = await runCommand(process.execPath, [...flags, "-e", code], { folder: root });
-  expect(err).toBe("");
-  return Number(out) / mebibyte;
+  return mibPrintedBy(code, ["--max-semi-space-size=64", "--no-allocation-site-pretenuring"]);
 }
 
 it("the young generation grows with a node's memory budget, and no further", async () => {
@@ -42,7 +47,7 @@ it("the young generation of a long stream stays small", async () => {
  * V8 paces its marking by the real clock, so each turn takes at least a millisecond.
  * @returns the largest size of the uncollected buffers, in MiB
  */
-async function buffersMibAfter(call: string) {
+function buffersMibAfter(call: string) {
   const code = `import { setTimeout } from "node:timers/promises";
     import * as heap from "./dist/cli/machine/heap.js";
     let allocatedMib = 0;
@@ -60,10 +65,7 @@ async function buffersMibAfter(call: string) {
     }
     console.log(state.length > 0 && largest);`;
   // The collector neither waits for helper threads on a busy machine, nor starts because time has passed.
-  const flags = ["--single-threaded-gc", "--no-memory-reducer", "--input-type=module"];
-  const { out, err } = await runCommand(process.execPath, [...flags, "-e", code], { folder: root });
-  expect(err).toBe("");
-  return Number(out) / mebibyte;
+  return mibPrintedBy(code, ["--single-threaded-gc", "--no-memory-reducer"]);
 }
 
 it("a small memory budget limits the buffers that await a full collection", async () => {
@@ -77,7 +79,7 @@ it("a small memory budget limits the buffers that await a full collection", asyn
 });
 
 /** @returns the peak of V8's allocations outside the heap, in MiB, while many functions turn hot at once */
-async function compilerMibAfter(call: string) {
+function compilerMibAfter(call: string) {
   const code = `import { getHeapStatistics } from "node:v8";
     import * as heap from "./dist/cli/machine/heap.js";
     heap.${call};
@@ -90,15 +92,12 @@ async function compilerMibAfter(call: string) {
     }
     console.log(getHeapStatistics().peak_malloced_memory);`;
   // Without the last tier, each function stays at the tier that the loop waits for.
-  const flags = ["--allow-natives-syntax", "--no-turbofan", "--input-type=module"];
-  const { out, err } = await runCommand(process.execPath, [...flags, "-e", code], { folder: root });
-  expect(err).toBe("");
-  return Number(out) / mebibyte;
+  return mibPrintedBy(code, ["--allow-natives-syntax", "--no-turbofan"]);
 }
 
 it("a server frees the memory of each compilation while others are waiting", async () => {
   const mib = await compilerMibAfter(`sizeHeapForServer(${384 * mebibyte})`);
-  // All compilations together take over twice this bound.
   expect(mib).toBeGreaterThan(0);
+  // All compilations together take over twice this bound.
   expect(mib).toBeLessThan(150);
 });
