@@ -25,7 +25,7 @@ const small = new Uint8Array(32_000);
 const large = new Uint8Array(2 ** 20);
 /**
  * The old leader takes up to two election timeouts to notice the loss, and its writes fill the limits until
- * then. The healthy calls that start later make only one attempt.
+ * then. The healthy calls of that time may therefore retry.
  */
 const noticeMs = 3_000;
 
@@ -63,16 +63,20 @@ export async function deadShardDrill(scope: Scope, options: DeadShardOptions): P
 
   await Promise.all(["n4", "n5"].map((name) => cluster.member(name).kill()));
   say(`n4 and n5 are killed, and shard ${shard} has no quorum`);
-  const startMs = performance.now();
-  const isOver = (): boolean => performance.now() - startMs > outageMs && watch.behind.length > 0;
-  const healthyClient = (): Kvorum => (performance.now() - startMs < noticeMs ? retrying : strict);
+  const backlog = new Backlog();
+  const isOver = (): boolean => backlog.isClearFor(outageMs - noticeMs) && watch.behind.length > 0;
+  const healthyClient = (): Kvorum => (backlog.isClearFor(0) ? strict : retrying);
   const burst = [...Array(80).fill(small), ...Array(8).fill(large)].map((value, n) =>
     strict.put(`d/burst/${n}`, value).catch(() => {}),
   );
   const watched: Load = ["watched put", 200, (kv, n) => watch.put(kv, `${n % 2 === 0 ? "a" : "z"}/w/${n}`)];
   const [dead, healthy] = await Promise.all([
     Promise.all(deadLoads.map((load) => repeat(load, () => strict, options.pace, isOver))),
-    Promise.all([...healthyLoads, watched].map((load) => repeat(load, healthyClient, options.pace, isOver))),
+    Promise.all(
+      [...healthyLoads, watched].map((load) =>
+        repeat(backlog.track(load), healthyClient, options.pace, isOver),
+      ),
+    ),
     ...burst,
   ]);
   for (const result of dead) say(`failed shard, ${describe(result)}`);
@@ -122,6 +126,35 @@ async function arrange(
   for (const { id, leader } of await cluster.untilCaughtUp())
     if (leader !== "n1") await operate("a leader moves", () => admin.transferLeader(id, { to: "n1" }));
   return { cluster, shard };
+}
+
+/**
+ * The healthy calls of the first `noticeMs`. A call that makes only one attempt starts after they have ended,
+ * because on a busy machine it would spend its timeout behind them.
+ */
+class Backlog {
+  readonly #calls: Promise<unknown>[] = [];
+  #clearedMs = Number.POSITIVE_INFINITY;
+
+  constructor() {
+    void delay(noticeMs).then(async () => {
+      await Promise.allSettled(this.#calls);
+      this.#clearedMs = performance.now();
+    });
+  }
+
+  track([name, everyMs, call]: Load): Load {
+    const tracked: Load[2] = (kv, n) => {
+      const result = call(kv, n);
+      if (!this.isClearFor(0)) this.#calls.push(result);
+      return result;
+    };
+    return [name, everyMs, tracked];
+  }
+
+  isClearFor(durationMs: number): boolean {
+    return performance.now() - this.#clearedMs >= durationMs;
+  }
 }
 
 interface Result {
