@@ -24,6 +24,8 @@ const since = {
   historyBudget: 10,
   /** A shard's row records that a split by load has made its boundary (R124). */
   loadBoundaries: 10,
+  /** A keyspace records that it has kept history since its creation. */
+  wholeHistory: 11,
 } as const;
 
 /** @param version - absent before the cluster's row exists */

@@ -5,13 +5,13 @@ import type { FieldReader } from "./codec/msgpack.ts";
  * or apply, such as a log command, increments it and gives the addition a row in `gates`. A
  * cluster's version is the minimum over its nodes and never decreases (R11).
  */
-export const supportedClusterVersion = 11;
+export const supportedClusterVersion = 12;
 
 /**
  * The cluster version of the previous release, and the lowest that this build serves. Below it, a process
  * waits behind the upgrade barrier (R141), so no other code handles an older version or an older peer.
  */
-export const previousClusterVersion = 10;
+export const previousClusterVersion = 11;
 
 /** Returns an error message if this build is too old for the cluster, and undefined otherwise. */
 export function buildTooOldError(supports: number, clusterVersion: number): string | undefined {

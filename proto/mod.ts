@@ -48,7 +48,7 @@ export {
   KvorumError,
   type Outcome,
 } from "./errors.ts";
-export { type Feature, hasFeature, missingFeatureText } from "./gates.ts";
+export { hasFeature } from "./gates.ts";
 export {
   type Address,
   addressOf,

@@ -145,7 +145,7 @@ export class AssembledNode {
       requestLimits: undefined,
       historyKeepBytes: undefined,
     };
-    const { engine, rpc, clusterVersion } = this;
+    const { engine, rpc } = this;
     this.shards = new ShardService({
       engine,
       address: self,
@@ -154,7 +154,6 @@ export class AssembledNode {
       rpc,
       clock,
       settings,
-      clusterVersion,
       barrier: this.#routing.barrier.reason,
       steppedMs: (withinMs) => this.#clockSteps.steppedMs(withinMs),
       origin: {

@@ -65,7 +65,7 @@ export async function startListeners(
 ): Promise<Listeners> {
   const { http, consulHttp, consulDatacenter: datacenter, logger, corsOrigins, hosts } = options;
   const assembled = backend.kind === "node" ? backend.node : backend.router;
-  const { router, services, clusterVersion, clock } = assembled;
+  const { router, services, clock } = assembled;
   const ownView = () => ownViewOf(backend);
   const monitored = { name: backend.name, service: assembled, clock, localView: ownView };
   const { monitor, slowLog } = monitorWithSlowLog(monitored, options, credentials.tls !== undefined);
@@ -110,7 +110,7 @@ export async function startListeners(
     );
     if (options.redis !== undefined) {
       const scriptRunner = options.rejectsScripts === true ? undefined : new ScriptThread(luaFolder, logger);
-      redis = new RedisServer({ ...settings, unread: server.unread, clusterVersion, scriptRunner });
+      redis = new RedisServer({ ...settings, unread: server.unread, scriptRunner });
     }
     await listenAt("redis", options.redis, (address) => redis?.listen(address.host, address.port));
   } catch (error) {

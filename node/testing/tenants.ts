@@ -33,11 +33,7 @@ export class TenantCluster extends ServedCluster {
       watchesMax: placesMax,
       compatService: legacyService({ isStrict: false }),
     });
-    const redis = new RedisServer({
-      ...common,
-      unread: http.unread,
-      clusterVersion: this.front.clusterVersion,
-    });
+    const redis = new RedisServer({ ...common, unread: http.unread });
     this.url = `http://127.0.0.1:${(await http.listen("127.0.0.1", 0)).port}`;
     const consul = await http.listenFor(
       (shared) => new ConsulService(shared, { waitsMax: placesMax }),

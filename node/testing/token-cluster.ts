@@ -32,7 +32,6 @@ export class TokenCluster extends ServedCluster {
       random: this.random.fork("redis"),
       version: "0.0.0",
       unread: server.unread,
-      clusterVersion: this.front.clusterVersion,
     });
     const redis = await this.#redis.listen("127.0.0.1", 0);
     this.until("Consul's keyspace exists", () => this.front.routes.keyspace("consul") !== undefined);

@@ -311,7 +311,7 @@ describe("the audit log (R84)", () => {
 
   it("has the range deletes and rejected credentials of Consul, Redis and the legacy API", async () => {
     const consul = await front.http.listenFor((shared) => new ConsulService(shared), "127.0.0.1", 0);
-    const redis = new RedisServer({ ...front.options, unread: front.http.unread, clusterVersion: () => 6 });
+    const redis = new RedisServer({ ...front.options, unread: front.http.unread });
     const socket = connect((await redis.listen("127.0.0.1", 0)).port, "127.0.0.1");
     onTestFinished(async () => {
       socket.destroy();

@@ -35,7 +35,7 @@ class Fixture extends TestCluster {
 
   async listen(): Promise<this> {
     const name = this.leader === "n3" ? "n2" : "n3";
-    const { router, services, routes, clusterVersion } = this.node(name);
+    const { router, services, routes } = this.node(name);
     const { clock } = this;
     const logger = {
       ...silentLogger,
@@ -70,7 +70,7 @@ class Fixture extends TestCluster {
       collect: () => [],
       localView: () => undefined,
     });
-    const redis = new RedisServer({ ...shared, clusterVersion, unread: http.unread });
+    const redis = new RedisServer({ ...shared, unread: http.unread });
     this.ports.http = (await http.listen("127.0.0.1", 0)).port;
     this.ports.consul = (await http.listenFor((backend) => new ConsulService(backend), "127.0.0.1", 0)).port;
     this.ports.redis = (await redis.listen("127.0.0.1", 0)).port;

@@ -88,7 +88,7 @@ describe("a standby accepts no other write (R82)", () => {
     const common = { ...backend, random, version: "0.0.0" };
     const pages = { readiness: () => ({ ready: true, reasons: [] }), localView: () => undefined };
     const http = new HttpServer({ ...common, ...pages, collect: () => [], hosts: [], corsOrigins: [] });
-    const redis = new RedisServer({ ...common, unread: http.unread, clusterVersion: () => 6 });
+    const redis = new RedisServer({ ...common, unread: http.unread });
     const socket = connect((await redis.listen("127.0.0.1", 0)).port, "127.0.0.1");
     onTestFinished(async () => {
       socket.destroy();

@@ -1,4 +1,4 @@
-import { hasFeature, type NodeId } from "#proto";
+import type { NodeId } from "#proto";
 import { type Checker, settledAfterMs, unsteadyShards } from "../model/model.ts";
 import { sameLabels } from "../state/apply/nodes.ts";
 import { isNewerDescriptor } from "../state/apply/shards.ts";
@@ -43,7 +43,6 @@ export const recordNodes: Checker = (model) => {
  * absence of a node that is drained or leaving is planned, also if its drain ends at its return.
  */
 export const recordFailures: Checker = ({ state, nodes, nowMs, wallMicros }) => {
-  if (!hasFeature(state.cluster?.version, "nodeFailures")) return [];
   const wasJustDrained = (id: NodeId): boolean =>
     [...state.jobs.values()].some(
       ({ kind, node, startedMicros }) =>

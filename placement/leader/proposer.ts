@@ -2,7 +2,6 @@ import { placementGroup } from "#proto";
 import { invariant } from "#runtime";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { barrierOf, passBarrier } from "../state/barrier.ts";
-import { checkClusterVersion } from "../state/command-versions.ts";
 import { type Command, type CommandResult, encodeCommand, type ProposalOutcome } from "../state/commands.ts";
 import type { PlacementMachine } from "../state/machine.ts";
 
@@ -51,8 +50,6 @@ export class Proposer {
     const { barrier } = this;
     const command = barrier === undefined ? requested : passBarrier(requested);
     if (command === undefined) return done?.({ ok: false, detail: barrier ?? "" });
-    const versionError = checkClusterVersion(command, this.clusterVersion);
-    if (versionError !== undefined) return done?.({ ok: false, detail: versionError });
     this.#events.onProposal();
     this.#inFlight += 1;
     this.#parts.host().propose(placementGroup, encodeCommand(command), (outcome) => {

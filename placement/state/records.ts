@@ -162,7 +162,6 @@ const records = {
     drainUntilMicros: "uint?",
     /** The highest cluster version that its build supports, as last reported. */
     supports: "ClusterVersion",
-    /** Needs `gates.nodeFailures`. */
     failures: "NodeFailures?",
   },
   DeletedNodeRow: { name: "string" },
@@ -293,7 +292,7 @@ const records = {
     ways: "SplitWays?",
     /**
      * Present until a split of the same job has created the task's shard. Until then, `shard` is only the id
-     * that the plan expected. Needs `gates.plannedParts`.
+     * that the plan expected.
      */
     part: "SplitPart?",
   },

@@ -63,7 +63,7 @@ export interface KeyspaceDescriptor {
     readonly serial: number;
     /**
      * The keyspace's creation time, if it has kept history from then on and no earlier window was too short
-     * for that. Needs `gates.wholeHistory`.
+     * for that.
      */
     readonly createdMicros?: number;
   };

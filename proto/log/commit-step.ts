@@ -111,7 +111,7 @@ export interface Decide extends TxnTry {
   readonly votedMicros?: number | undefined;
   /**
    * With `provenance`: the idempotency key under which an abort is recorded, so that the command's own stays
-   * unused (R70). Needs `gates.lastingKeys`.
+   * unused (R70).
    */
   readonly abortId?: string | undefined;
 }
@@ -151,7 +151,7 @@ export interface Forget {
 
 /**
  * Precedes the replay of a result that holds the value of the command's key at `revision`. It is rejected as
- * `expired` if a purge may have erased that value (R120). Needs `gates.lastingKeys`.
+ * `expired` if a purge may have erased that value (R120).
  */
 export interface CheckPurge {
   readonly kind: "check_purge";

@@ -16,7 +16,7 @@ export interface Purge {
 export interface PurgeSlice extends Purge {
   /**
    * The versions of the key at the span's start are erased only up to this commit time, because writes can
-   * add them faster than slices erase them (R138). Needs `gates.boundedPurges`.
+   * add them faster than slices erase them (R138).
    */
   readonly untilMicros?: number | undefined;
 }
@@ -24,7 +24,7 @@ export interface PurgeSlice extends Purge {
 export interface PurgeCommand extends PurgeSlice {
   /** The values also leave the open snapshots and the change log (R120). */
   readonly erasesCopies?: boolean;
-  /** With `erasesCopies`: no retry is replayed the values either (R120). Needs `gates.lastingKeys`. */
+  /** With `erasesCopies`: no retry is replayed the values either (R120). */
   readonly erasesResults?: boolean;
 }
 

@@ -66,7 +66,7 @@ export type TxnResponse =
  * - `conflict`: the idempotency key belongs to a different request.
  * - `expired`: its record is no longer retained.
  * - `ahead`: its timestamp is in the future.
- * - `full`: it is new, and the shard has reached its limit of keys. Needs `gates.lastingKeys`.
+ * - `full`: it is new, and the shard has reached its limit of keys.
  */
 export type IdempotencyRejection = (typeof idempotencyRejections)[number];
 const idempotencyRejections = ["conflict", "expired", "ahead", "full"] as const;

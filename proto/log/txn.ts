@@ -22,7 +22,6 @@ export interface Txn {
   /**
    * Divides `then` into consecutive transactions of these sizes, which share the conditions and have separate
    * commit times. Only in best-effort mode, within one shard, and without a get, so none of them can abort.
-   * Needs `gates.separateWrites`.
    */
   readonly commitSizes?: readonly number[] | undefined;
 }

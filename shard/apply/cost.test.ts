@@ -23,7 +23,6 @@ import { expiryRow, expiryValue } from "../store/ttl-index.ts";
 import { encodeAnyEntry } from "../testing/entries.ts";
 import { ReplicaFixture, testCommand, writeRows } from "../testing/replica-fixture.ts";
 import type { CommandResult, PurgeApplied } from "./command.ts";
-import { ShardStateMachine } from "./state-machine.ts";
 import { deferredWrite } from "./write.ts";
 
 const expiresMs = 5_000_000;
@@ -209,17 +208,5 @@ describe("R115: an entry", () => {
     expect(restOf(true)).toMatch(/^k/);
     // The shard ends there.
     expect(restOf(false)).toBe("t");
-  });
-
-  it("has the format of the cluster version (R11)", () => {
-    const formatAt = (version: number) =>
-      new ShardStateMachine({
-        group: 7,
-        replica: 11,
-        engine: replica.engine,
-        clock: replica.clock,
-        clusterVersion: () => version,
-      }).encodeEntry([])[0];
-    expect([10, 11].map(formatAt)).toEqual([4, 5]);
   });
 });

@@ -11,10 +11,7 @@ export interface ShardEntry {
   readonly isBounded?: boolean;
   /** An increment keeps a JSON content type. Only a bounded entry has it. */
   readonly keepsJson?: boolean;
-  /**
-   * Independent writes of one key have separate commit times (R77). Only an entry with `keepsJson` has it.
-   * Needs `gates.separateWrites`.
-   */
+  /** Independent writes of one key have separate commit times (R77). It implies `keepsJson`. */
   readonly separatesWrites?: boolean;
 }
 
@@ -32,11 +29,11 @@ const lengthBytes = 4;
 
 const writer = new ByteWriter();
 
-/** A new entry is always bounded and keeps JSON. The formats without that are only read. */
-export function encodeEntry(entry: Omit<ShardEntry, "isBounded" | "keepsJson">): Uint8Array {
-  const { stampMicros, commands, separatesWrites, steppedS = 0 } = entry;
+/** A new entry always has the last format. The earlier ones are only read. */
+export function encodeEntry(entry: Pick<ShardEntry, "stampMicros" | "steppedS" | "commands">): Uint8Array {
+  const { stampMicros, commands, steppedS = 0 } = entry;
   writer.reserve(commands.reduce((sum, { length }) => sum + lengthBytes + length, boundedHeaderBytes));
-  writer.u8(separatesWrites === true ? separateWritesFormat : jsonCountersFormat);
+  writer.u8(separateWritesFormat);
   // Even a broken clock's timestamp must decode on every replica; apply then rejects the commands.
   writer.u64(Math.min(Math.max(0, Math.floor(stampMicros)), Number.MAX_SAFE_INTEGER));
   writer.u32(Math.min(steppedS, 2 ** 32 - 1));

@@ -2,10 +2,8 @@ import {
   commandTag,
   type DecodedWrite,
   type GroupId,
-  hasFeature,
   type NodeId,
   ProtocolError,
-  previousClusterVersion,
   type ReplicaId,
   type ShardDescriptor,
   timeMicrosMax,
@@ -77,8 +75,6 @@ export interface ShardMachineOptions {
   readonly sibling?: (group: GroupId) => ShardState | undefined;
   /** The log commands that this build supports. */
   readonly commands?: CommandTable;
-  /** Decides the format of new entries (R11). Default: the previous release's. */
-  readonly clusterVersion?: () => number;
 }
 
 /** The leader, as of the last turn that changed it. */
@@ -100,7 +96,6 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   readonly #observer: ShardObserver | undefined;
   readonly #sibling: (group: GroupId) => ShardState | undefined;
   readonly #commands: CommandTable;
-  readonly #clusterVersion: () => number;
   #leadership: Leadership = { isLeader: false, term: 0 };
   #childInits: ChildInit[] = [];
   #appliedBytes = 0;
@@ -118,7 +113,6 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     this.#observer = options.observer;
     this.#sibling = options.sibling ?? (() => undefined);
     this.#commands = options.commands ?? knownCommands;
-    this.#clusterVersion = options.clusterVersion ?? (() => previousClusterVersion);
   }
 
   get leadership(): Leadership {
@@ -131,10 +125,9 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   }
 
   encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
-    const separatesWrites = hasFeature(this.#clusterVersion(), "separateWrites");
     const stampMicros = this.#clock.wallMicros();
     const steppedS = this.#steppedS?.();
-    return encodeEntry({ stampMicros, commands, separatesWrites, steppedS });
+    return encodeEntry({ stampMicros, commands, steppedS });
   }
 
   /** @throws InvariantError if the entry does not decode; skipping it would make replicas diverge (R11) */

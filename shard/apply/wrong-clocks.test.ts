@@ -127,5 +127,5 @@ it.each([
 
 it("an entry with steps has pinned bytes", () => {
   const entry = { stampMicros: 5, steppedS: 258, commands: [Uint8Array.of(7)] };
-  expect(Buffer.from(encodeEntry(entry)).toString("hex")).toBe("040500000000000000020100000100000007");
+  expect(Buffer.from(encodeEntry(entry)).toString("hex")).toBe("050500000000000000020100000100000007");
 });

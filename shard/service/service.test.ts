@@ -36,7 +36,6 @@ import {
   readScanResponse,
   type ScanRequest,
   type ScanResponse,
-  supportedClusterVersion,
   type WriteResponse,
 } from "#proto";
 import type {
@@ -52,7 +51,7 @@ import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { initialRows } from "../store/state-rows.ts";
 import { ServiceCaller } from "../testing/caller.ts";
-import { decideStep, prepareStep, putOp, stepOperation } from "../testing/commit-steps.ts";
+import { prepareStep, putOp, stepOperation } from "../testing/commit-steps.ts";
 import { testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
 import { snapshotSettingsOf } from "./cuts/cut-handler.ts";
 import { ShardService } from "./service.ts";
@@ -128,7 +127,6 @@ class FakeHost {
   }
 }
 
-const provenance = { by: "", action: "", extent: 0 };
 const group = testDescriptor.id;
 let clock: VirtualClock;
 let disk: MemoryDisk;
@@ -136,13 +134,11 @@ let engine: Engine;
 let host: FakeHost;
 let service: ShardService;
 let caller: ServiceCaller;
-let clusterVersion: number;
 
 const lead = (role: GroupView["role"], leaderNode?: number): void =>
   host.machine!.leadershipChanged({ role, term: 2, leaderNode } as GroupView);
 
 beforeEach(() => {
-  clusterVersion = supportedClusterVersion;
   clock = new VirtualClock();
   disk = new MemoryDisk(2 ** 40);
   engine = openMemory(disk);
@@ -151,7 +147,6 @@ beforeEach(() => {
     engine,
     clock,
     rpc: caller,
-    clusterVersion: () => clusterVersion,
     settings: { maxValueBytes: 1024, maxInflightBytes: 1500, watch: { keepMs: 1_000, keepBytes: 2 ** 20 } },
   });
   host = new FakeHost(engine);
@@ -292,22 +287,6 @@ describe("writes", () => {
     const txn = encodeTxn({ ...emptyTxn, then: ops }, (key) => key);
     return command({ operation: { kind: "txn", body: txn, id } });
   };
-
-  const commits = {
-    ...emptyTxn,
-    then: [putOp("k", "1"), putOp("k", "2")],
-    mode: "best_effort",
-    commitSizes: [1, 1],
-  } as const;
-  it.each<[string, KvCommand["operation"]]>([
-    ["separate commits", { kind: "txn", body: encodeTxn(commits, (key) => key) }],
-    ["the check of a purge", stepOperation({ kind: "check_purge", revision: 1 })],
-    ["the key of an abort", stepOperation({ ...decideStep("t", {}, { provenance }), abortId: "x" })],
-  ])("with %s are rejected before the log at cluster version 10 (R11)", (_, operation) => {
-    clusterVersion = 10;
-    const detail = expect.stringContaining("needs cluster version 11");
-    expect(write(command({ operation }))?.result).toEqual({ kind: "not_now", detail });
-  });
 
   it("that are queued are validated again when they are admitted", () => {
     const value = Buffer.alloc(4 * 2 ** 20);
@@ -795,7 +774,7 @@ describe("for placement", () => {
     const seal = { kind: "seal", operation: 1, version: 3 } as const;
     const outcomes: string[] = [];
     const settings = { maxValueBytes: 1, maxInflightBytes: 1, watch: { keepMs: 1, keepBytes: 1 } };
-    const starting = new ShardService({ engine, clock, rpc: caller, clusterVersion: () => 1, settings });
+    const starting = new ShardService({ engine, clock, rpc: caller, settings });
     host.proposeRefusal = { kind: "unknown" };
     for (const on of [starting, service]) on.merge(group, seal, ({ kind }) => outcomes.push(kind));
     expect(outcomes).toEqual(["refused", "unknown"]);

@@ -185,14 +185,13 @@ export class ShardService implements StateMachineFactory {
 
   /** Registers the handlers. The constructor cannot, because the host needs this object as its factory. */
   start(host: GroupHost): void {
-    const { rpc, engine, clock, clusterVersion } = this.#options;
+    const { rpc, engine, clock } = this.#options;
     const proposer = new Proposer(host, this.#shards, this.#options.barrier);
     this.#proposer = proposer;
     this.#diskGuard = new DiskGuard(host, engine, clock);
     const gate: WriteGate = {
       settings: () => this.#settings,
       closedReason: (shard) => this.#closedReason(shard),
-      clusterVersion,
       beforeWrite: (group, command) => {
         this.#versionKeeper.beforeWrite(group);
         this.#expiry.beforeWrite(group, command);

@@ -324,7 +324,7 @@ export class WriteSet {
 
   /**
    * The first version under a commit time has the row that earlier times need, so a later change amends it.
-   * Only a log entry below `gates.separateWrites` has such a change.
+   * Only a log entry from before cluster version 11 has such a change.
    * @returns false if the key has no such version
    */
   #amendVersion(change: StagedChange, row: Uint8Array, micros: number): boolean {

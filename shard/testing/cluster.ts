@@ -13,7 +13,6 @@ import {
   type ReadResponse,
   type ReplicaId,
   type ShardDescriptor,
-  supportedClusterVersion,
   type WriteResponse,
 } from "#proto";
 import type { ConfChange, MemberChange } from "#raft/core";
@@ -48,8 +47,6 @@ export interface ClusterOptions extends HostClusterOptions {
   readonly wrap?: (machine: StateMachine) => StateMachine;
   /** The log commands that a node's build supports; called when the node starts. */
   readonly commands?: (node: NodeId) => readonly LogCommand[];
-  /** Defaults to this build's version. */
-  readonly clusterVersion?: () => number;
   readonly requestLimits?: IdempotencyLimits;
   /** Decides which replicas a message may create. A real node decides by its routes. */
   readonly expects?: NonNullable<StateMachineFactory["expects"]>;
@@ -82,7 +79,7 @@ export class ShardCluster extends HostCluster<ClusterOptions> {
     const { clock } = this;
     const engine = this.openEngine(id);
     const caller = new ServiceCaller();
-    const { commands, clusterVersion = () => supportedClusterVersion, requestLimits } = this.options;
+    const { commands, requestLimits } = this.options;
     const service = new ShardService({
       engine,
       clock,
@@ -94,7 +91,6 @@ export class ShardCluster extends HostCluster<ClusterOptions> {
         ...(requestLimits === undefined ? {} : { requestLimits }),
       },
       ...(commands === undefined ? {} : { commands: commands(id) }),
-      clusterVersion,
     });
     const { wrap = (machine) => machine, expects } = this.options;
     const host = this.createHost(id, {

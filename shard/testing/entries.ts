@@ -8,5 +8,6 @@ export function encodeAnyEntry(entry: ShardEntry): Uint8Array {
   const data = encodeEntry(entry);
   if (entry.isBounded !== true)
     return Buffer.concat([Uint8Array.of(2), data.subarray(1, stampEnd), data.subarray(headerEnd)]);
-  return entry.keepsJson === true ? data : Buffer.concat([Uint8Array.of(3), data.subarray(1)]);
+  if (entry.separatesWrites === true) return data;
+  return Buffer.concat([Uint8Array.of(entry.keepsJson === true ? 4 : 3), data.subarray(1)]);
 }

@@ -75,7 +75,6 @@ function observeRouter(router: Router, observers: Observers): ObservedFront["rou
     get inFlightBytes() {
       return router.inFlightBytes;
     },
-    clusterVersion: router.clusterVersion,
     raiseFloor: router.raiseFloor.bind(router),
     shardOf: router.shardOf.bind(router),
     largeReads: router.largeReads,

@@ -1,4 +1,4 @@
-import { type ApiType, hasFeature, missingFeatureText, type NodeId } from "#proto";
+import type { ApiType, NodeId } from "#proto";
 import { type Model, nameOf } from "../../model/model.ts";
 import { isAutomatic } from "../../model/priority.ts";
 import type { Blocker, Plan } from "../../schedulers/plan-cache.ts";
@@ -22,10 +22,6 @@ export function rebalance(context: AdminContext, parameters: Parameters, respond
   const requested = parameters.text("plan");
   const maySplit = parameters.boolean("split");
   parameters.end();
-  const version = model.state.cluster?.version ?? 1;
-  if (maySplit === true && !hasFeature(version, "plannedParts")) {
-    throw new AdminError("conflict", missingFeatureText(version, "plannedParts", "split needs"));
-  }
   const planned =
     requested === undefined
       ? context.planRebalance(maySplit === true)

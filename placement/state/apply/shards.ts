@@ -2,7 +2,6 @@ import { hasMeaning } from "#legacy";
 import {
   compareBytes,
   type GroupId,
-  hasFeature,
   isName,
   isSameRange,
   isVacancy,
@@ -55,7 +54,7 @@ export function createKeyspace(
   };
   const created = withHistory(withTier(keyspace, c.tier ?? "warm"), c.historyMs ?? 0, stampMicros);
   tables.putKeyspace(
-    created.history !== undefined && hasFeature(state.cluster?.version, "wholeHistory")
+    created.history !== undefined && hasMeaning(state.cluster?.version, "wholeHistory")
       ? { ...created, history: { ...created.history, createdMicros: stampMicros } }
       : created,
   );

@@ -3,7 +3,6 @@ import { readFileSync } from "node:fs";
 import { connect, Socket } from "node:net";
 import { type ConnectionOptions, connect as connectSecurely } from "node:tls";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { supportedClusterVersion } from "#proto";
 import {
   parseTokenFile,
   type TlsIdentity,
@@ -105,7 +104,6 @@ class Fixture {
       random: seededRandom(1),
       logger: silentLogger,
       version: "0.0.1",
-      clusterVersion: () => supportedClusterVersion,
       limits: () => ({ maxValueBytes: 2 ** 20, maxInflightBytes: 2 ** 26 }),
       unread: this.unread,
       ...(rules === undefined ? {} : { tokens: rules }),

@@ -29,7 +29,6 @@ export interface RedisServerOptions
   readonly logger: Logger;
   /** If absent, connections are not encrypted. */
   readonly tls?: TlsIdentity;
-  readonly clusterVersion: () => number;
   /** The connection limit that all listeners share. If absent, only each port's own limit applies. */
   readonly connections?: ConnectionLimit;
   /** Absent if scripts are turned off. The server closes it. */

@@ -38,7 +38,6 @@ export interface Backend {
     | "shardOf"
     | "watch"
     | "admin"
-    | "clusterVersion"
     | "stats"
     | "load"
     | "largeReads"

@@ -1,7 +1,7 @@
 import { connect } from "node:net";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { type AdminRequest, supportedClusterVersion, type TxnResult } from "#proto";
+import type { AdminRequest, TxnResult } from "#proto";
 import {
   type AdminOutcome,
   type DumpIntent,
@@ -167,7 +167,6 @@ export class HttpFixture {
         snapshots: router.snapshots,
         raiseFloor: router.raiseFloor.bind(router),
         shardOf: router.shardOf.bind(router),
-        clusterVersion: () => supportedClusterVersion,
         ...nothingInFlight,
         execute: (intent, done) => {
           const outcome = this.#execute(intent);

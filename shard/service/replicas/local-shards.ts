@@ -92,8 +92,6 @@ export interface LocalShardsOptions {
   readonly clock: Clock;
   /** This node's address. Without it, every request counts as another node's. */
   readonly address?: Address;
-  /** The version that all nodes support (R11). */
-  readonly clusterVersion: () => number;
   /** How far `clock` has stepped forward within the last `withinMs` (R113). Defaults to 0. */
   readonly steppedMs?: (withinMs: number) => number;
   /** The log commands that this build supports. */
@@ -110,20 +108,18 @@ export class LocalShards implements StateMachineFactory {
   readonly #expiry: ShardObserver;
   readonly #events: ShardEvents;
   readonly #commands: CommandTable;
-  readonly #clusterVersion: () => number;
   readonly #steppedS: () => number;
   readonly #shards: Map<GroupId, LocalShard> = new Map();
   readonly #led: Set<GroupId> = new Set();
 
   /** @param expiry - receives the events of all state machines */
   constructor(options: LocalShardsOptions, expiry: ShardObserver, events: ShardEvents) {
-    const { engine, clock, clusterVersion, steppedMs = () => 0, commands = logCommands } = options;
+    const { engine, clock, steppedMs = () => 0, commands = logCommands } = options;
     this.address = options.address;
     this.#engine = engine;
     this.#clock = clock;
     this.#expiry = expiry;
     this.#events = events;
-    this.#clusterVersion = clusterVersion;
     this.#steppedS = () => Math.ceil(steppedMs(stepProofMs) / 1_000);
     this.#commands = commandsByTag(commands);
     this.endedLeases = new EndedLeases(engine, clock, {
@@ -161,7 +157,6 @@ export class LocalShards implements StateMachineFactory {
       locate: (keyspace, key) => this.#locate(keyspace, key),
       sibling: (other) => this.#shards.get(other)?.machine,
       commands: this.#commands,
-      clusterVersion: this.#clusterVersion,
     });
     machine.transactions.onChange = () => this.#events.locksChanged(machine);
     machine.versions.onChange = () => this.#events.versionsChanged(group);

@@ -3,7 +3,6 @@ import {
   appendReadRejection,
   decodePurgeRequest,
   encodePurge,
-  hasFeature,
   type PurgeRequest,
   type ReadRejection,
   standbyText,
@@ -23,7 +22,7 @@ interface PurgeHandlerOptions {
   readonly shards: LocalShards;
   readonly host: GroupHost;
   readonly locks: ReadWaits;
-  readonly gate: Pick<WriteGate, "routes" | "clusterVersion">;
+  readonly gate: Pick<WriteGate, "routes">;
   readonly propose: ProposeMaintenance;
 }
 
@@ -61,7 +60,7 @@ export class PurgeHandler {
     // Checked after every wait (R82). Reads have no rejection for a standby, and this one ends the purge.
     const propose = (): void => {
       if (gate.routes?.isStandby === true) reject({ kind: "too_busy", detail: standbyText });
-      else this.#options.propose(group, commandOf(request, gate.clusterVersion()), onApplied);
+      else this.#options.propose(group, commandOf(request), onApplied);
     };
     // A new leader may have yet to apply the prepare of an acknowledged transaction.
     host.read(group, { lease: false, timeoutMs: waitMsMax }, ({ kind }) => {
@@ -85,11 +84,6 @@ export class PurgeHandler {
   }
 }
 
-function commandOf(request: PurgeRequest, clusterVersion: number): Uint8Array {
-  return encodePurge({
-    ...request,
-    erasesCopies: true,
-    erasesResults: hasFeature(clusterVersion, "lastingKeys"),
-    untilMicros: hasFeature(clusterVersion, "boundedPurges") ? request.untilMicros : undefined,
-  });
+function commandOf(request: PurgeRequest): Uint8Array {
+  return encodePurge({ ...request, erasesCopies: true, erasesResults: true });
 }

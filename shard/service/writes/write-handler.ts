@@ -10,13 +10,10 @@ import {
   type DecodedWrite,
   decodeWrite,
   encodeIdempotencyLimits,
-  type Feature,
   type GroupId,
   hasClientIdentity,
-  hasFeature,
   type IdempotencyLimits,
   type KeepHistory,
-  missingFeatureText,
   operationTags,
   ProtocolError,
   requestedShard,
@@ -77,8 +74,6 @@ export interface WriteGate {
   settings(): ShardSettings;
   /** Returns the reason why this node must not propose in `shard` now, if any (R25, R35). */
   closedReason(shard: ShardDescriptor): string | undefined;
-  /** The version that all nodes support (R11). */
-  clusterVersion(): number;
   /** May propose commands that must precede the write in the log (R26). */
   beforeWrite(group: GroupId, command?: Uint8Array): void;
   readonly routes: GateRoutes | undefined;
@@ -231,9 +226,7 @@ export class WriteHandler {
   /** Replicas must retain the same records, so changed limits go through the log, ahead of the write. */
   #proposeLimits({ group, idempotency: { limits } }: ShardStateMachine): void {
     const wanted = this.#gate.settings().requestLimits ?? limits;
-    const { keepMs, keepPerShard } = wanted;
-    const hasKeysMax = hasFeature(this.#gate.clusterVersion(), "lastingKeys");
-    const keysMax = (hasKeysMax ? wanted.keysMax : undefined) ?? limits.keysMax;
+    const { keepMs, keepPerShard, keysMax = limits.keysMax } = wanted;
     const isSame =
       keepMs === limits.keepMs && keepPerShard === limits.keepPerShard && keysMax === limits.keysMax;
     // The initial limits of a shard, and those that old releases have set, separate neither.
@@ -320,19 +313,10 @@ export class WriteHandler {
     if (machine.versions.isActive && isUntimed(decoded))
       return { kind: "bad_command", detail: "a transaction over several shards must have a provenance" };
     return (
-      this.#checkVersion(decoded) ??
       this.#checkClusterState(decoded, isRebuild) ??
       this.#checkNodeLimits(decoded, descriptor) ??
       this.#gate.disk.checkWrite(machine, decoded)
     );
-  }
-
-  /** The router retries, because it may have learned of a version before this node (R11). */
-  #checkVersion(decoded: DecodedWrite): WriteResult | undefined {
-    const feature = featureOf(decoded);
-    const version = this.#gate.clusterVersion();
-    if (feature === undefined || hasFeature(version, feature)) return undefined;
-    return { kind: "not_now", detail: missingFeatureText(version, feature, "this write needs") };
   }
 
   #checkClusterState(decoded: DecodedWrite, isRebuild: boolean): WriteResult | undefined {
@@ -359,13 +343,6 @@ export class WriteHandler {
       };
     return undefined;
   }
-}
-
-/** The gated feature that a router's command uses, if any. */
-function featureOf({ txn, step }: DecodedWrite): Feature | undefined {
-  if (txn?.commitSizes !== undefined) return "separateWrites";
-  const hasAbortId = step?.kind === "decide" && step.abortId !== undefined;
-  return hasAbortId || step?.kind === "check_purge" ? "lastingKeys" : undefined;
 }
 
 /** Finish, resolve and forget pass all admission limits: the queued writes may be waiting for them (R56). */

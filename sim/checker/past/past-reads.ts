@@ -85,7 +85,7 @@ export function checkListing(ledger: Ledger, listing: Listing): void {
       fail(`it lacks ${text}`);
 }
 
-/** A key has one version per commit time. Below `gates.separateWrites`, a batch's writes share one. */
+/** A key has one version per commit time. Below cluster version 11, a batch's writes share one. */
 export function versionsOf(changes: readonly Change[]): Change[] {
   return changes.flatMap((last, i) => {
     const { micros } = last.transaction;

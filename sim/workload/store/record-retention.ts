@@ -1,5 +1,5 @@
 /** The checks that nothing makes a shard forget an idempotency key early (R69), or miss it (R70). @module */
-import { emptyTxn, hasFeature, type TxnOp } from "#proto";
+import { emptyTxn, type TxnOp } from "#proto";
 import { type KeyOwner, type Procedure, sleep, type TxnOutcome, wait } from "#router/routing";
 import type { VirtualClock } from "#runtime";
 import { Violation } from "../../checker/violation.ts";
@@ -11,7 +11,7 @@ const key = keyOf("retained");
 /** Each result of this value alone would count as more records than a shard retains. */
 const put = { kind: "put", key, value: new Uint8Array(keepPerShard * 1024), contentType: "" } as const;
 const get: TxnOp = { kind: "get", key };
-/** Covers several reports to placement, whose responses carry the settings and the cluster version. */
+/** Covers several reports to placement, whose responses carry the settings. */
 const settingsMs = 1500;
 
 /** Lowers the retention of the whole cluster, so no other client may still retry a request. */
@@ -23,10 +23,7 @@ export function* checkRecordRetention(clock: VirtualClock, endpoint: Endpoint): 
   const configure = (): Procedure<boolean | undefined> =>
     wait((done) =>
       endpoint.request<boolean>(
-        ({ router }, respond) =>
-          router.admin(request, 5000, ({ kind }) =>
-            respond(kind === "ok" && hasFeature(router.clusterVersion(), "lastingKeys")),
-          ),
+        ({ router }, respond) => router.admin(request, 5000, ({ kind }) => respond(kind === "ok")),
         done,
       ),
     );

@@ -1,4 +1,4 @@
-import { hasFeature, reservationLimits, type TxnCompare } from "#proto";
+import { reservationLimits, type TxnCompare } from "#proto";
 import type { HttpLimits } from "#router/http";
 import { type Procedure, type ReservationApi, run, type TxnOutcome, wait } from "#router/routing";
 import type { Clock, Random } from "#runtime";
@@ -43,7 +43,6 @@ export interface QueueOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly limits: () => HttpLimits;
-  readonly clusterVersion: () => number;
 }
 
 /** `watch_failed` needs a job with `watched`. */
@@ -279,7 +278,7 @@ export class ScriptQueue {
       only !== undefined && others.length === 0 && view.conditions.length === 1 && this.#watched.length === 0
         ? only.key
         : undefined;
-    const areSeparate = commits.length > 1 && hasFeature(this.#options.clusterVersion(), "separateWrites");
+    const areSeparate = commits.length > 1;
     const txn = {
       if: [...this.#watched, ...view.conditions],
       then: commits.flat(),

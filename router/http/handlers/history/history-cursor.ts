@@ -1,6 +1,5 @@
 /**
- * The cursors of `/v1/history`. That of a part has a part's encoded keys in addition, and needs
- * `gates.historyParts`.
+ * The cursors of `/v1/history`. That of a part has a part's encoded keys in addition.
  *
  * ```
  * u8 first letter of the order | f64 time, or 0 | key

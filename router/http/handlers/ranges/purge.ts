@@ -11,7 +11,7 @@ import type { HandlerContext } from "../context.ts";
 
 /** The first character of a cursor into the purge. No cursor of the delete before it has that. */
 const marker = "~";
-/** Within a key's versions, the marker is followed by `untilMicros` and a dot (`gates.boundedPurges`). */
+/** Within a key's versions, the marker is followed by `untilMicros` and a dot. */
 const timePattern = /^~(?:(\d{1,16})\.)?/;
 /** A purge gets at least this long, even if its delete has taken the whole timeout. */
 const purgeMsMin = 250;

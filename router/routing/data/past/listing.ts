@@ -3,7 +3,6 @@ import {
   compareNewestFirst,
   decodeKey,
   equalBytes,
-  hasFeature,
   hasWholeHistory,
   isBefore,
   type KeyspaceDescriptor,
@@ -238,9 +237,8 @@ export class Listing {
     }
   }
 
-  /** Another node must be able to read the cursor of a part. */
   get #mayDivide(): boolean {
-    return this.#intent.acceptsParts === true && hasFeature(this.#context.clusterVersion(), "historyParts");
+    return this.#intent.acceptsParts === true;
   }
 
   get #hasWorkedEnough(): boolean {

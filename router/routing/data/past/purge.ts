@@ -8,7 +8,6 @@ import {
   ByteWriter,
   encodePurgeRequest,
   equalBytes,
-  hasFeature,
   isVacancy,
   keyAfter,
   kvMethods,
@@ -82,8 +81,7 @@ export function* purge(
         yield* awaitReplicas(context, keyspace, start);
       // The shard's clock is past the key's delete, and so past every version that must be erased.
       const isWithinKey = rest !== undefined && equalBytes(rest, start);
-      const isBounded = isWithinKey && hasFeature(context.clusterVersion(), "boundedPurges");
-      untilMicros = isBounded ? (untilMicros ?? response.clockMicros) : undefined;
+      untilMicros = isWithinKey ? (untilMicros ?? response.clockMicros) : undefined;
       // The response must arrive before the caller's timeout, or its next request would start over (R138).
       if (rest === undefined || leftMs() < timeoutMs / 2) return { kind: "purged", rest, untilMicros };
       start = rest;

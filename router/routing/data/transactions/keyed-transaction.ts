@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { equalBytes, type Fingerprint, hasFeature, systemKeyspace } from "#proto";
+import { equalBytes, type Fingerprint, systemKeyspace } from "#proto";
 import { isIdempotencyConflict, type TxnOutcome } from "../../core/outcome.ts";
 import { type Procedure, ProcedureFailure, rejection } from "../../core/procedure.ts";
 import type { KeyspaceLookup } from "../../core/routes/keyspace-lookup.ts";
@@ -47,18 +47,7 @@ export class KeyedTransaction {
     this.#rows = isSame(home, scope) ? [home] : [home, scope];
   }
 
-  /** A pointer shows that the cluster version has risen, even if this router has yet to learn that. */
   *run(): Procedure<TxnOutcome> {
-    const { id, owner, runAtFirstKey } = this.#request;
-    if (hasFeature(this.#through.context.clusterVersion(), "lastingKeys")) return yield* this.#pointAndRun();
-    const { commitOf = id } = owner;
-    if (commitOf !== id && (yield* this.#hasPointer(commitOf))) return yield* this.#pointAndRun();
-    const outcome = yield* runAtFirstKey();
-    const hasMetPointer = isIdempotencyConflict(outcome) && (yield* this.#hasPointer(id));
-    return hasMetPointer ? yield* this.#pointAndRun() : outcome;
-  }
-
-  *#pointAndRun(): Procedure<TxnOutcome> {
     const { spec, id, owner, keyspaces, runAtFirstKey } = this.#request;
     const system = yield* keyspaces.find(systemKeyspace, spec.deadlineMs);
     if ("code" in system) throw rejection(system.code, system.detail);
@@ -101,11 +90,6 @@ export class KeyedTransaction {
     if ("code" in found && found.code !== "no_such_keyspace") throw rejection(found.code, found.detail);
     const keyspaceId = "code" in found ? 0 : found.descriptor.id;
     return createHash("sha256").update(`${keyspaceId} ${owner.name}`).digest("hex").slice(0, 32);
-  }
-
-  *#hasPointer(id: string): Procedure<boolean> {
-    const result = yield* this.#decideNothing(this.#rows.at(-1) as Target, id, lookUp);
-    return result.kind !== "failed" && result.replayed === true;
   }
 
   /** @throws ProcedureFailure for any failure but a conflict */

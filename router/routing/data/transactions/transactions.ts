@@ -1,4 +1,4 @@
-import { type Code, encodeTxn, hasFeature, inRange, systemKeyspace, txnKeys } from "#proto";
+import { type Code, encodeTxn, inRange, systemKeyspace, txnKeys } from "#proto";
 import { invariant } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
 import type { InFlightPermit } from "../../core/calls/in-flight.ts";
@@ -220,8 +220,7 @@ export class Transactions {
 
   /** Ends a request. A replayed outcome first passes the check for purged values. */
   #deliver({ intent, done }: Admitted, deadlineMs: number, outcome: TxnOutcome): void {
-    const isReplay = outcome.kind === "applied" && outcome.replayed;
-    if (isReplay && hasFeature(this.#context.clusterVersion(), "lastingKeys"))
+    if (outcome.kind === "applied" && outcome.replayed)
       run(withoutPurged(this.#context, this.sender, intent, outcome, deadlineMs), done);
     else done(outcome);
   }

@@ -5,7 +5,6 @@ import {
   type CacheResponse,
   cacheRequestCodec,
   cacheResponseCodec,
-  hasFeature,
   nodeOf,
   sharedCacheMethod,
   tryDecode,
@@ -53,8 +52,7 @@ export class CachePeers {
    * @param done - called once, after that or after the last response
    */
   request(request: CacheRequest, take: (entries: Entries) => boolean, done: () => void): void {
-    const { cache, peers, self, clusterVersion } = this.#context;
-    if (!hasFeature(clusterVersion(), "sharedCaches")) return done();
+    const { cache, peers, self } = this.#context;
     const body = cacheRequestCodec.encode(request);
     const called = new Set<Address>(self === undefined ? [] : [addressOf(self)]);
     let open = 0;
