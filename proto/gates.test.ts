@@ -7,9 +7,9 @@ it("R11: the newest gate is the version that this build supports", () => {
 });
 
 it("R11: a cluster has a feature from its gate on, and none without a version", () => {
-  const since = gates.keyspaceRecords;
+  const since = gates.claims;
   const versions = [undefined, 1, since - 1, since, since + 1];
-  expect(versions.filter((version) => hasFeature(version, "keyspaceRecords"))).toEqual([since, since + 1]);
+  expect(versions.filter((version) => hasFeature(version, "claims"))).toEqual([since, since + 1]);
 });
 
 it("R141: only features that the previous release lacks have a gate", () => {

@@ -6,8 +6,8 @@
  */
 
 export const gates = {
-  /** The record of a caller's idempotency key lies in the keyspace that it protects (R69). */
-  keyspaceRecords: 12,
+  /** A transaction claims its caller's idempotency key in the keyspace that the key protects (R70). */
+  claims: 12,
 } as const;
 
 /** @param version - absent before the cluster has one */

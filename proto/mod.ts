@@ -190,6 +190,7 @@ export {
 export {
   addressFields,
   type BranchTrial,
+  type Claim,
   type CommitStep,
   type CountedRange,
   type Decide,
@@ -280,6 +281,7 @@ export {
   initialIdempotencyLimits,
   isIdempotencyKey,
   kindOfId,
+  noFingerprint,
   timeOfId,
 } from "./log/idempotency.ts";
 export {

@@ -97,7 +97,7 @@ export function recoverPlacement(
   const { cluster } = state;
   if (cluster === undefined) throw new Error("this node has no placement state");
   const { clusterId: id, secret, recoveredMicros } = recovery;
-  upgradeState(tables, { ...cluster, id, secret }, supportedClusterVersion);
+  upgradeState(tables, { ...cluster, id, secret }, supportedClusterVersion, wallMicros);
   tables.putCounters(recovery.counters);
   tables.putOwn(recovery.own);
   for (const keyspace of [...state.keyspaces.values()]) tables.putKeyspace({ ...keyspace, recoveredMicros });

@@ -200,6 +200,10 @@ export const dataSchemas = {
           "For too_busy: the mechanism that rejected the request, such as `sharing` or `large_reads`. A later release may add names",
         type: "string",
       },
+      committed: {
+        description: "`true` if a request with this idempotency key has certainly committed",
+        type: "boolean",
+      },
       unavailable_shard: {
         description: "The shard that the request has waited for in vain, because it has no leader",
         type: "integer",

@@ -68,6 +68,11 @@ export interface KeyspaceDescriptor {
     readonly createdMicros?: number;
   };
   readonly sizeLimit?: SizeLimit;
+  /**
+   * From this time, in µs since 1970, transactions claim their idempotency keys in the keyspace (R70). It is 0
+   * if they always have, and absent below `gates.claims`.
+   */
+  readonly claimsSinceMicros?: number;
 }
 
 export function keepsHistory({ history }: KeyspaceDescriptor): boolean {
@@ -120,22 +125,20 @@ export function readDescriptor(value: unknown): ShardDescriptor {
 }
 
 export function keyspaceFields(k: KeyspaceDescriptor): unknown[] {
-  const fields = [k.id, k.name, k.partition, k.slots, k.replicas, k.ownReplicas ?? false];
-  if (k.history?.createdMicros !== undefined) {
-    const { keepMs, serial, createdMicros } = k.history;
-    const limit =
-      k.sizeLimit === undefined ? [null, null] : [k.sizeLimit.maxBytes, k.sizeLimit.fullBytes ?? null];
-    return [...fields, k.recoveredMicros ?? null, k.tier ?? null, keepMs, serial, ...limit, createdMicros];
-  }
-  if (k.sizeLimit !== undefined) {
-    const history = k.history === undefined ? [null] : [k.history.keepMs, k.history.serial];
-    const { maxBytes, fullBytes = null } = k.sizeLimit;
-    return [...fields, k.recoveredMicros ?? null, k.tier ?? null, ...history, maxBytes, fullBytes];
-  }
-  if (k.history !== undefined)
-    return [...fields, k.recoveredMicros ?? null, k.tier ?? null, k.history.keepMs, k.history.serial];
-  if (k.tier !== undefined) return [...fields, k.recoveredMicros ?? null, k.tier];
-  return k.recoveredMicros === undefined ? fields : [...fields, k.recoveredMicros];
+  const { history, sizeLimit } = k;
+  const optional = [
+    k.recoveredMicros,
+    k.tier,
+    ...(history === undefined ? [undefined] : [history.keepMs, history.serial]),
+    sizeLimit?.maxBytes,
+    // All builds must write the same row (R38), in which a limit always has two fields.
+    sizeLimit && (sizeLimit.fullBytes ?? null),
+    history?.createdMicros,
+    k.claimsSinceMicros,
+  ];
+  const written = optional.slice(0, optional.findLastIndex((field) => field !== undefined) + 1);
+  const required = [k.id, k.name, k.partition, k.slots, k.replicas, k.ownReplicas ?? false];
+  return [...required, ...written.map((field) => field ?? null)];
 }
 
 /** @throws ProtocolError */
@@ -155,8 +158,10 @@ export function readKeyspace(value: unknown): KeyspaceDescriptor {
   const maxBytes = f.optional((r) => r.integer(1));
   const fullBytes = f.optional((r) => r.integer());
   const created = f.optional((r) => ({ createdMicros: r.integer() }));
+  const claims = f.optional((r) => ({ claimsSinceMicros: r.integer() }));
   return {
     ...keyspace,
+    ...claims,
     ...(own ? { ownReplicas: true } : {}),
     ...(recoveredMicros === undefined ? {} : { recoveredMicros }),
     ...(tier === undefined ? {} : { tier }),

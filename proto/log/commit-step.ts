@@ -19,6 +19,7 @@ export const txnReadBytesMax: number = 4 * 2 ** 20;
 /** Limit of the slots that the ranges of one part search in a hash keyspace (R13). Any two ranges fit. */
 export const txnSlotsMax: number = 2 ** 17;
 const txnIdLengthMax = 64;
+const claimIdsMax = 2;
 
 /** The address of a part or of a home: the key by which its steps are routed. */
 export interface PartAddress {
@@ -40,6 +41,17 @@ export interface CountedRange extends KeyBounds {
   readonly count?: number;
   /** The slots that are searched for `keys` count against `txnSlotsMax`, and not as bytes read. */
   readonly countsSlots?: true;
+}
+
+/**
+ * The use of a caller's idempotency key. It is rejected if any of its ids has a record at `key`, and a
+ * transaction that commits records them all (R70). The key only selects the shard, and is never written.
+ */
+export interface Claim {
+  readonly key: Uint8Array;
+  readonly ids: readonly string[];
+  /** Of the whole request. */
+  readonly fingerprint: Fingerprint;
 }
 
 /** One shard's share of a transaction. It may be empty. */
@@ -86,6 +98,8 @@ export interface TxnTry {
    * field, and have no such limits.
    */
   readonly isUnlimited?: true | undefined;
+  /** With `provenance`, in the step of the shard that holds its key. Needs `gates.claims`. */
+  readonly claim?: Claim | undefined;
 }
 
 /** Locks a part and votes. */
@@ -170,23 +184,21 @@ export function encodeCommitStep(step: CommitStep): Uint8Array {
 function stepFields(step: CommitStep): readonly unknown[] {
   switch (step.kind) {
     case "prepare": {
-      const { provenance, isUnlimited } = step;
-      const timed =
-        provenance === undefined ? [] : [provenanceFields(provenance), ...optionFields(isUnlimited)];
+      const { provenance, isUnlimited, claim } = step;
+      const options = trailingFields(isUnlimited, [claim && claimFields(claim)]);
+      const timed = provenance === undefined ? [] : [provenanceFields(provenance), ...options];
       return [...tryFields(step), addressFields(step.home), step.isSole, ...timed];
     }
     case "decide": {
       const { length, checksum } = step.fingerprint;
-      const { votes, parts, provenance, votedMicros = 0, isUnlimited, abortId } = step;
-      const options = abortId === undefined ? optionFields(isUnlimited) : [isUnlimited === true, abortId];
+      const { votes, parts, provenance, votedMicros = 0, isUnlimited, abortId, claim } = step;
+      const options = trailingFields(isUnlimited, [abortId, claim && claimFields(claim)]);
       const timed = provenance === undefined ? [] : [provenanceFields(provenance), votedMicros, ...options];
       return [...tryFields(step), voteFields(votes), parts.map(addressFields), length, checksum, ...timed];
     }
     case "finish": {
       const { txnId, verdict, skipsReceipt, commitMicros } = step;
-      const options =
-        commitMicros === undefined ? optionFields(skipsReceipt) : [skipsReceipt === true, commitMicros];
-      return [txnId, verdicts.indexOf(verdict), ...options];
+      return [txnId, verdicts.indexOf(verdict), ...trailingFields(skipsReceipt, [commitMicros])];
     }
     case "resolve":
       return [step.txnId, step.ticket];
@@ -212,6 +224,7 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
       const isSole = f.boolean();
       const provenance = f.optional((r) => readProvenance(r.any()));
       const isUnlimited = readOption(f) || undefined;
+      const claim = f.optional((r) => readClaim(r.any()));
       return {
         kind: "prepare",
         txnId,
@@ -223,17 +236,19 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
         isSole,
         provenance,
         isUnlimited,
+        claim,
       };
     }
     case tags.decide: {
       const { txnId, ticket, priority, hasElse, part } = readTry(f);
       const votes = readVote(f.any());
       const parts = atMost(f.list(readAddress), txnOpsMax, "parts");
-      const fingerprint = { length: f.integer(), checksum: f.integer() };
+      const fingerprint = readFingerprint(f);
       const provenance = f.optional((r) => readProvenance(r.any()));
       const votedMicros = provenance && readTimeMicros(f);
       const isUnlimited = readOption(f) || undefined;
-      const abortId = f.optional((r) => readAbortId(r.any()));
+      const abortId = f.optional((r) => readCommandId(r.any()));
+      const claim = f.optional((r) => readClaim(r.any()));
       return {
         kind: "decide",
         txnId,
@@ -248,6 +263,7 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
         votedMicros,
         isUnlimited,
         abortId,
+        claim,
       };
     }
     case tags.finish: {
@@ -314,6 +330,13 @@ function optionFields(option: true | undefined): readonly unknown[] {
   return option === undefined ? [] : [option];
 }
 
+/** An option and the optional fields that follow it, up to the last one that is set. */
+function trailingFields(option: true | undefined, later: readonly unknown[]): readonly unknown[] {
+  const count = later.findLastIndex((field) => field !== undefined) + 1;
+  if (count === 0) return optionFields(option);
+  return [option === true, ...later.slice(0, count).map((field) => field ?? null)];
+}
+
 function readOption(f: FieldReader): boolean {
   return f.optional((r) => r.boolean()) === true;
 }
@@ -325,6 +348,29 @@ function readBounds(f: FieldReader): KeyBounds {
   return bounds;
 }
 
+function claimFields({ key, ids, fingerprint }: Claim): readonly unknown[] {
+  return [key, ids, fingerprint.length, fingerprint.checksum];
+}
+
+function readClaim(value: unknown): Claim {
+  const f = new FieldReader(value, "claim");
+  const key = readKey(f);
+  const ids = atMost(f.list(readCommandId), claimIdsMax, "idempotency keys in a claim");
+  return { key, ids, fingerprint: readFingerprint(f) };
+}
+
+function readFingerprint(f: FieldReader): Fingerprint {
+  const fingerprint = { length: f.integer(), checksum: f.integer() };
+  return Math.max(fingerprint.length, fingerprint.checksum) < 2 ** 32
+    ? fingerprint
+    : fail("invalid fingerprint");
+}
+
+function readKey(f: FieldReader): Uint8Array {
+  const key = f.bytes();
+  return key.length > 0 && key.length <= encodedKeyBytesMax ? key : fail("invalid key length");
+}
+
 export function addressFields({ keyspace, key }: PartAddress): readonly unknown[] {
   return [keyspace, key];
 }
@@ -332,9 +378,7 @@ export function addressFields({ keyspace, key }: PartAddress): readonly unknown[
 /** @throws ProtocolError */
 export function readAddress(value: unknown): PartAddress {
   const f = new FieldReader(value, "part address");
-  const address = { keyspace: f.integer(1), key: f.bytes() };
-  if (address.key.length === 0 || address.key.length > encodedKeyBytesMax) fail("invalid key length");
-  return address;
+  return { keyspace: f.integer(1), key: readKey(f) };
 }
 
 export function voteFields(vote: Vote): readonly unknown[] {
@@ -380,7 +424,7 @@ export function readTxnId(value: unknown): string {
   return isValid ? value : fail("invalid transaction id");
 }
 
-function readAbortId(value: unknown): string {
+function readCommandId(value: unknown): string {
   return typeof value === "string" && isCommandId(value) ? value : fail("invalid idempotency key");
 }
 

@@ -58,6 +58,9 @@ export interface Fingerprint {
   readonly checksum: number;
 }
 
+/** No request has this fingerprint. A record that has it does not count towards `keysMax`. */
+export const noFingerprint: Fingerprint = { length: 0, checksum: 0 };
+
 /** @param txn - the encoded transaction */
 export function fingerprintOf(txn: Uint8Array): Fingerprint {
   return { length: txn.length, checksum: crc32(txn) };

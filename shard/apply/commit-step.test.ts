@@ -407,9 +407,9 @@ describe("a home", () => {
 });
 
 /**
- * No command reads or claims an idempotency record. Routers (`transactions/scope.ts`) and clients
- * (`callbacks/commit-slots.ts`), also those of releases, send requests that a shard rejects instead. They
- * rely on which check comes first, and on which rejections are recorded.
+ * No command reads an idempotency record. Routers (`transactions/scope.ts`), also those of releases, send
+ * requests that a shard rejects instead. They rely on which check comes first, and on which rejections are
+ * recorded.
  */
 describe("R70: the order of rejections", () => {
   const nothing = { readBytes: 0 };

@@ -9,10 +9,12 @@ import {
   type Decided,
   type DecodedWrite,
   firstFailure,
+  precedesPurge,
   type Resolution,
   txnReadBytesMax,
 } from "#proto";
 import type { OverlayBatch } from "#storage";
+import { checkClaim, recordClaim } from "./claim.ts";
 import { chargePart } from "./cost.ts";
 import { lockStatus } from "./locks.ts";
 import { originOf, PartEvaluator } from "./part.ts";
@@ -29,7 +31,7 @@ export function decide(
   tx: OverlayBatch,
   wallMicros: number,
 ): CommitResponse | "locked" {
-  const { txnId, votes, parts, hasElse, provenance } = step;
+  const { txnId, votes, parts, hasElse, provenance, claim } = step;
   const { transactions } = shard;
   const aborted: Decided = {
     kind: "decided",
@@ -39,6 +41,8 @@ export function decide(
     parts: [],
     receipt: { at: [], results: [] },
   };
+  const unclaimed = claim && checkClaim(shard, claim, tx, wallMicros);
+  if (unclaimed !== undefined) return unclaimed;
   if (!votes.holds && !hasElse) return aborted;
   // A participant may have aborted already (R47).
   if (parts.length > 0 && step.ticket <= transactions.abortedThrough)
@@ -58,10 +62,16 @@ export function decide(
   const readBytes = checked.readBytes + votes[verdict].readBytes;
   if (readBytes > txnReadBytesMax && votes[verdict].failure === undefined) return { kind: "read_limit" };
   const commitMicros = provenance && shard.chooseCommitTime(step.votedMicros ?? 0);
-  const staged = part.stage(verdict, readBytes, originOf(provenance, txnId, commitMicros));
+  const origin = originOf(provenance, txnId, commitMicros);
+  const staged = part.stage(
+    verdict,
+    readBytes,
+    origin && { ...origin, isPurge: precedesPurge(write.command) },
+  );
   const failure = firstFailure(votes[verdict].failure, staged.failure);
   if (failure !== undefined) return { ...aborted, succeeded, failure };
   staged.commit();
+  if (claim !== undefined) recordClaim(shard, claim, tx);
   if (parts.length > 0) {
     transactions.addCommit({ txnId, key: commandKey(write.command), verdict, parts, commitMicros }, tx);
     if (commitMicros === undefined) shard.noteUntimedCommit(tx);

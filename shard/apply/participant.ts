@@ -15,6 +15,7 @@ import {
 } from "#proto";
 import type { OverlayBatch } from "#storage";
 import { receiptRequest } from "../transactions/receipts.ts";
+import { checkClaim, recordClaim } from "./claim.ts";
 import { chargeOps, chargePart } from "./cost.ts";
 import { lockStatus } from "./locks.ts";
 import { originOf, PartEvaluator } from "./part.ts";
@@ -41,6 +42,8 @@ export function prepare(
   wallMicros: number,
 ): CommitResponse | "locked" {
   const key = commandKey(write.command);
+  const unclaimed = step.claim && checkClaim(shard, step.claim, tx, wallMicros);
+  if (unclaimed !== undefined) return unclaimed;
   const part = new PartEvaluator(shard, step.part, tx, wallMicros);
   if (!part.isHeld) return { kind: "cross_shard" };
   const limit = chargePart(shard, step, tx);
@@ -85,14 +88,16 @@ export function finish(
     return known?.kind === "done" ? known.response : noReceipt;
   }
   chargeOps(shard, part.prepare.part.txn[verdict], tx);
-  const { provenance } = part.prepare;
+  const { provenance, claim } = part.prepare;
+  if (claim !== undefined) recordClaim(shard, claim, tx);
   if (commitMicros !== undefined) shard.reachCommitTime(commitMicros);
   const origin = originOf(provenance, txnId, commitMicros);
   const receipt = new PartEvaluator(shard, part.prepare.part, tx, part.wallMicros).execute(verdict, origin);
   if (commitMicros === undefined || provenance === undefined) shard.noteUntimedCommit(tx);
   const response = encodeCommitResponse({ kind: "finished", receipt });
+  const isOnlyClaim = claim !== undefined && receipt.at.length === 0;
   // After a recovery, the row may belong to another shard (R57).
-  if (skipsReceipt !== true && shard.holds(keyspace, key))
+  if (skipsReceipt !== true && !isOnlyClaim && shard.holds(keyspace, key))
     idempotency.record(tx, receiptRequest(keyspace, key, txnId), response, shard.clockMicros);
   return response;
 }

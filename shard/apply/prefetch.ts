@@ -34,6 +34,7 @@ import { hasEntryBetween } from "../store/ttl-index.ts";
 import { isStored, readKey, type StoredRow } from "../store/user-rows.ts";
 import { unlogLatest } from "../store/version-purge.ts";
 import { receiptRequest } from "../transactions/receipts.ts";
+import { requestsOf } from "./claim.ts";
 import { isBlindCompact, readsEveryKey } from "./cost.ts";
 import { recordRowsOf } from "./once.ts";
 import type { ShardState } from "./shard-state.ts";
@@ -61,7 +62,13 @@ function needStep(shard: ShardState, command: Uint8Array, step: CommitStep, rows
   // A prepare reads the TTL of every key.
   if (step.kind === "prepare") for (const key of txnKeys(step.part.txn)) needValue(shard, key, rows);
   if (step.kind === "finish") needFinish(shard, step, commandKey(command), rows);
-  else if ("part" in step) needPart(shard, step.part, rows);
+  if (!("part" in step)) return;
+  needPart(shard, step.part, rows);
+  if (precedesPurge(command)) needPurgeDeletes(shard, txnKeys(step.part.txn), rows);
+  for (const request of step.claim === undefined ? [] : requestsOf(shard, step.claim)) {
+    for (const row of shard.idempotency.rowsOf(request)) rows.need("meta", row);
+    rows.records += 1;
+  }
 }
 
 export function prefetchSettle(shard: ShardState, command: SettleCommand, rows: NeededRows): void {
@@ -114,8 +121,8 @@ function needPart(shard: ShardState, { txn, ranges }: TxnPart, rows: NeededRows)
 
 function needFinish(shard: ShardState, { txnId, verdict }: Finish, key: Uint8Array, rows: NeededRows): void {
   if (verdict === "abort") return;
-  rows.records += 1;
   const part = shard.transactions.part(txnId, key);
+  rows.records += 1 + (part?.prepare.claim?.ids.length ?? 0);
   if (part !== undefined) readEach(part.prepare.part.txn[verdict], (op) => needOp(shard, op, rows));
   else
     for (const row of shard.idempotency.rowsOf(receiptRequest(shard.currentDescriptor.keyspace, key, txnId)))

@@ -1,5 +1,4 @@
 import { commandKey, commandTag, decodeWrite, latin1Of, operationTags, txnKeys } from "#proto";
-import { accessOf } from "../transactions/access.ts";
 
 /** The lowest and the highest key of a request, as strings from `latin1Of`, which sort like their bytes. */
 export interface KeySpan {
@@ -63,12 +62,12 @@ export class LoadSample {
 function keysUsedTogether(command: Uint8Array, rotation: number): string[] {
   const tag = commandTag(command);
   if (tag !== operationTags.txn && tag !== operationTags.step) return [latin1Of(commandKey(command))];
-  const write = decodeWrite(command);
-  const { txn } = write;
+  const { txn, step } = decodeWrite(command);
   if (txn !== undefined) {
     const keys = txnKeys(txn).map(latin1Of);
     const chosen = rotation % keys.length;
     return txn.mode === "independent" ? keys.slice(chosen, chosen + 1) : keys;
   }
-  return [latin1Of(commandKey(command)), ...(accessOf(write)?.footprint.keys.keys() ?? [])];
+  const partKeys = step !== undefined && "part" in step ? txnKeys(step.part.txn) : [];
+  return [commandKey(command), ...partKeys].map(latin1Of);
 }

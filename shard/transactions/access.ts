@@ -25,10 +25,10 @@ export function accessOf({ command, txn, step }: DecodedWrite): Access | undefin
   // A slice skips the locked keys.
   if (step === undefined) return undefined;
   if (!("part" in step)) return undefined;
-  const { txnId, hasElse, part } = step;
-  if (step.kind === "decide" && !step.votes.holds && !hasElse) return undefined;
+  const { txnId, hasElse, part, claim } = step;
+  if (step.kind === "decide" && !step.votes.holds && !hasElse && claim === undefined) return undefined;
   const decisive = hasElse ? [] : part.txn.if;
-  return { txnId, keyspace, footprint: footprintOf(part.txn, part.ranges), decisive };
+  return { txnId, keyspace, footprint: footprintOf(part.txn, part.ranges, claim), decisive };
 }
 
 /**

@@ -1,4 +1,12 @@
-import { type CountedRange, type KeyBounds, latin1Of, slotBytes, type Txn } from "#proto";
+import {
+  type Claim,
+  type CountedRange,
+  emptyTxn,
+  type KeyBounds,
+  latin1Of,
+  slotBytes,
+  type Txn,
+} from "#proto";
 
 /** Bounds as strings from `latin1Of`, which sort like their bytes. An empty `end` is unbounded. */
 interface Span {
@@ -20,16 +28,23 @@ export interface Footprint {
 }
 
 const noKeys: ReadonlyMap<string, boolean> = new Map();
+/** Starts the name of a claim's lock. No byte is this high, so the lock is in the way of no key or range. */
+const claimMark = "\u0100";
 
 /** Covers both branches, because the branch is not known until the decision. */
-export function footprintOf(txn: Txn, ranges: readonly CountedRange[]): Footprint {
+export function footprintOf(txn: Txn, ranges: readonly CountedRange[], claim?: Claim): Footprint {
   const keys = new Map<string, boolean>();
+  if (claim !== undefined) keys.set(claimMark + latin1Of(claim.key), true);
   for (const { key } of txn.if) keys.set(latin1Of(key), false);
   for (const { kind, key } of [...txn.then, ...txn.else]) {
     const name = latin1Of(key);
     keys.set(name, kind !== "get" || keys.get(name) === true);
   }
   return { keys, ranges: ranges.map(lockedRange) };
+}
+
+export function claimFootprint(claim: Claim): Footprint {
+  return footprintOf(emptyTxn, [], claim);
 }
 
 export function keyFootprint(key: Uint8Array, access: "read" | "write"): Footprint {
@@ -41,6 +56,7 @@ export function rangeFootprint(range: CountedRange): Footprint {
 }
 
 export function covers(range: LockedRange, name: string): boolean {
+  if (name.startsWith(claimMark)) return false;
   return contains(range, name) && (range.keys === undefined || contains(range.keys, name.slice(slotBytes)));
 }
 

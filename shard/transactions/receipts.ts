@@ -1,3 +1,4 @@
+import { noFingerprint } from "#proto";
 import { idempotencyRow } from "../dedup/idempotency/record-row.ts";
 import type { IdempotentRequest } from "../dedup/idempotency/records.ts";
 
@@ -8,5 +9,5 @@ import type { IdempotentRequest } from "../dedup/idempotency/records.ts";
 export function receiptRequest(keyspace: number, key: Uint8Array, txnId: string): IdempotentRequest {
   const id = Buffer.from(` ${txnId}`);
   const row = idempotencyRow(keyspace, key, id);
-  return { row, id, fingerprint: { length: 0, checksum: 0 } };
+  return { row, id, fingerprint: noFingerprint };
 }

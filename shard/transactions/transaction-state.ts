@@ -146,8 +146,8 @@ export class TransactionState {
 
   #lock(stored: StoredPart, number: number | undefined): Part {
     const { key, prepare, sinceMicros, wallMicros, expiresMs } = stored;
-    const { txnId, priority, part } = prepare;
-    const footprint = footprintOf(part.txn, part.ranges);
+    const { txnId, priority, part, claim } = prepare;
+    const footprint = footprintOf(part.txn, part.ranges, claim);
     const held = { key, prepare, sinceMicros, wallMicros, expiresMs, number, txnId, priority, footprint };
     const name = nameOf(txnId, key);
     invariant(!this.#parts.has(name), "a part is prepared once (R49)");

@@ -1,5 +1,5 @@
 import { hasMeaning } from "#legacy";
-import { buildTooOldError, isName, type Membership } from "#proto";
+import { buildTooOldError, hasFeature, isName, type Membership } from "#proto";
 import { plural } from "#runtime";
 import type { CommandOf } from "../commands.ts";
 import { failureCountAt, failureCountMax, leaderWaitMs } from "../failures.ts";
@@ -71,7 +71,7 @@ export function raiseVersion(tables: Tables, c: CommandOf<"cluster.raise">, stam
   const outdated = [...nodes.values()].find((row) => row.supports < c.version);
   if (outdated !== undefined)
     return rejected(`${outdated.name} only supports cluster version ${outdated.supports}`);
-  upgradeState(tables, cluster, c.version);
+  upgradeState(tables, cluster, c.version, stampMicros);
   const reason = `cluster version raised from ${cluster.version} to ${c.version}, which all nodes support`;
   return done(c.version, { atMicros: stampMicros, kind: "cluster_version_raised", reason });
 }
@@ -80,10 +80,13 @@ export function raiseVersion(tables: Tables, c: CommandOf<"cluster.raise">, stam
  * Stores the cluster's row at a higher version, and converts the rows whose meaning that version changes. An
  * upgrade and a recovery both raise the version only here.
  */
-export function upgradeState(tables: Tables, cluster: ClusterRow, version: number): void {
+export function upgradeState(tables: Tables, cluster: ClusterRow, version: number, atMicros: number): void {
   const gains = (meaning: "pins" | "tierLabels"): boolean =>
     !hasMeaning(cluster.version, meaning) && hasMeaning(version, meaning);
   if (gains("pins")) pinEarlierShards(tables);
+  if (!hasFeature(cluster.version, "claims") && hasFeature(version, "claims"))
+    for (const keyspace of [...tables.state.keyspaces.values()])
+      tables.putKeyspace({ ...keyspace, claimsSinceMicros: atMicros });
   // A `tier=cold` label from before tiers means something else, and must not empty the nodes that have it.
   const ignoresTierLabels = gains("tierLabels") && [...tables.state.nodes.values()].some(hasColdLabel);
   tables.putCluster({ ...cluster, version, ...(ignoresTierLabels && { ignoresTierLabels }) });

@@ -2,6 +2,7 @@ import { hasMeaning } from "#legacy";
 import {
   compareBytes,
   type GroupId,
+  hasFeature,
   isName,
   isSameRange,
   isVacancy,
@@ -51,6 +52,7 @@ export function createKeyspace(
     replicas: c.replicas,
     ...(c.ownReplicas === true ? { ownReplicas: true } : {}),
     ...(c.maxBytes === undefined ? {} : { sizeLimit: { maxBytes: c.maxBytes } }),
+    ...(hasFeature(state.cluster?.version, "claims") && { claimsSinceMicros: 0 }),
   };
   const created = withHistory(withTier(keyspace, c.tier ?? "warm"), c.historyMs ?? 0, stampMicros);
   tables.putKeyspace(

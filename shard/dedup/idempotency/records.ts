@@ -406,7 +406,7 @@ export class IdempotencyRecords {
 
 /**
  * Whether a hash replaces the record when it is evicted (R69). A UUIDv7 needs none. Neither does a record
- * without a fingerprint, which is a receipt or a pointer: another record keeps its request from repeating.
+ * without a fingerprint, such as a receipt: another record keeps its request from repeating.
  */
 function isLasting(id: Uint8Array, { length }: Fingerprint): boolean {
   return length > 0 && timeOfId(id) === undefined;
