@@ -9,6 +9,7 @@ export { type Backoff, backoffMs } from "./base/backoff.ts";
 export { ReadSpreader, saturatedMsMax } from "./base/read-spreader.ts";
 export { type RecordedPage, recount } from "./keys/recount.ts";
 export { UndoRun } from "./keys/undo-run.ts";
+export { fnv1a } from "./requests/route-table.ts";
 export {
   acknowledgedBytesMin,
   channelFrameBytesMax,

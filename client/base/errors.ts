@@ -24,7 +24,7 @@ export interface Issue {
 export interface ErrorFacts {
   readonly status?: number;
   readonly retryable?: boolean;
-  readonly outcome?: Outcome | undefined;
+  readonly outcome?: Outcome | "committed" | undefined;
   readonly requestId?: string | undefined;
   readonly rejectedBy?: string | undefined;
   readonly unavailableShard?: number | undefined;
@@ -48,8 +48,11 @@ export class KvorumError<C extends Code = Code> extends Error {
   declare readonly status: number;
   /** Whether the same call may succeed later. */
   declare readonly retryable: boolean;
-  /** For writes: `not_applied` if the write was not and never will be applied, otherwise `unknown`. */
-  declare readonly outcome: Outcome | undefined;
+  /**
+   * For writes: `not_applied` if the write was not and never will be applied; `committed` if a call with the
+   * same `idempotencyKey` has committed, and this one has added nothing; otherwise `unknown`.
+   */
+  declare readonly outcome: Outcome | "committed" | undefined;
   /** Identifies the request in the server's log. */
   declare readonly requestId: string | undefined;
   /** For `too_busy`: the mechanism that rejected the last attempt, if the server names it. */

@@ -112,8 +112,9 @@ export interface Write extends Call, Labelled {
   /** The key expires after this time. Without it, a put removes any TTL that the key had. */
   readonly ttl?: Duration | undefined;
   /**
-   * 1 to 128 visible ASCII characters. Generated for each call by default. Pass one to retry a call safely
-   * after a restart.
+   * 1 to 128 visible ASCII characters. Of all calls with this key in one keyspace and view, at most one
+   * commits, so pass one to repeat a call safely after a restart. A repeat returns the first result, or throws
+   * an error with the outcome `committed`.
    */
   readonly idempotencyKey?: string | undefined;
 }
@@ -534,8 +535,7 @@ export interface Keys<T> {
    * `keepTtl: true`, `ttl` or `lease` applies only if the update creates the key.
    * @returns the new entry, or null if the key is now absent
    * @throws KvorumError `timeout`, even if `change` hangs; `bad_parameter` if it writes through the client;
-   * `idempotency_conflict` with the outcome `unknown` if an earlier call with this `idempotencyKey` has
-   * written
+   * an error with the outcome `committed` if an earlier call with this `idempotencyKey` has written
    */
   update(
     key: Key,

@@ -9,7 +9,7 @@ import type { Call, Keys, Value } from "../base/types.ts";
 import type { Caller } from "../requests/caller.ts";
 import type { Tx, TxKeys, WholeKeys } from "../transactions/callback/types.ts";
 import { TxRoot } from "../transactions/callback/view.ts";
-import { idOf } from "../transactions/commit-slots.ts";
+import { idOf } from "../transactions/located.ts";
 import { anyValue, type Codec, text } from "../values/codec.ts";
 import { tuple } from "../values/tuple.ts";
 import type { AnyIndexOptions } from "./types.ts";

@@ -11,7 +11,7 @@ import { runBatch } from "../requests/batch.ts";
 import { Deadline } from "../requests/deadline.ts";
 import type { Operation } from "../requests/operations.ts";
 import type { Space } from "../requests/space.ts";
-import { idOf } from "../transactions/commit-slots.ts";
+import { idOf } from "../transactions/located.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
 import { escapeKey } from "../values/bytes.ts";
 import { queueTimeoutError, WriteEntry } from "./write-order.ts";

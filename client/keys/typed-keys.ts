@@ -244,7 +244,13 @@ export class TypedKeys<T> implements Keys<T> {
 
   async increment(key: Key, by = 1, options: Write = {}): Promise<Counted> {
     const query = { increment: by, ttl: ttlOf(options) };
-    const request = { method: "POST", path: this.#pathOf(key), query, once: true } as const;
+    const request = {
+      method: "POST",
+      path: this.#pathOf(key),
+      query,
+      once: true,
+      view: this.#prefix.text,
+    } as const;
     const whole = this.#prefix.wholeKey(key);
     return await inOrder(this.#space, options, {
       keys: [{ key: whole }],
@@ -365,7 +371,10 @@ export class TypedKeys<T> implements Keys<T> {
     absent: readonly Code[] = [],
   ): Promise<R | Refused> {
     const accepts: readonly Code[] = ["precondition_failed", ...absent];
-    const reply = await this.#space.caller.call({ ...request, once: true, accepts }, options);
+    const reply = await this.#space.caller.call(
+      { ...request, once: true, accepts, view: this.#prefix.text },
+      options,
+    );
     const result = jsonOf<Changed>(reply);
     return reply.status < 400 ? done(result) : { ok: false, current: result.revision ?? 0 };
   }

@@ -4,16 +4,16 @@ import type { Attach, Call, Done, Entry, KeepTtl, Key, Keys, Refused, Write } fr
 import { pause } from "../base/within.ts";
 import { Deadline } from "../requests/deadline.ts";
 import { leaseIdOf, repeatableMsOf, type Space } from "../requests/space.ts";
-import { CommitSlots, idOf, usedKeyError } from "../transactions/commit-slots.ts";
 import { contentionOf } from "../transactions/contention.ts";
+import { idOf } from "../transactions/located.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
 import { Reservation } from "../transactions/reservation.ts";
+import { checkUnused, inDoubtIfUsed } from "../transactions/used-key.ts";
 import { textOf } from "../values/bytes.ts";
 import {
   bytes,
   type Codec,
   contentTypeOf,
-  encodeValue,
   readHasHidden,
   type SchemaParts,
   schemaOf,
@@ -72,8 +72,13 @@ export async function update<T>(
   const { space, prefix, key, queueEntry } = target;
   const { caller } = space;
   const deadline = new Deadline(caller, options);
-  const slots = new CommitSlots(space, deadline, "update", idempotencyKey);
+  const keyedCall = () => ({ ...deadline.call(), idempotencyKey });
   const own = { keyspace: space.keyspace, key: textOf(prefix.wholeKey(key)) };
+
+  async function fail(error: unknown): Promise<never> {
+    await checkUnused({ ...space, scope: prefix.text }, keyedCall(), error, [own]);
+    throw error;
+  }
 
   /** @returns undefined after a conflict */
   async function run(
@@ -85,28 +90,22 @@ export async function update<T>(
     const result = await outside
       .during(() => deadline.run("update", () => change(old === null ? null : old.value)))
       .finally(cancel);
-    if ("error" in result) {
-      await slots.checkUnused(result.error, () => [own]);
-      throw result.error;
-    }
+    if ("error" in result) return await fail(result.error);
     const { value } = result;
     if (value === null && old === null) return null;
     // The server keeps the TTL. One computed from `old` would drift, and would undo a concurrent touch, which
     // leaves the revision unchanged.
     const keeps = old !== null && keepsLifetime({ keepTtl, ttl, lease });
-    const done = await slots.commit(
-      () => ({ keys: [own], home: "update" }),
-      () => value === null || encodeValue(codec, value),
-      async (sending) => {
-        const call = { ...sending, ifRevision: old?.revision ?? 0 };
-        const lifetime = keeps ? { keepTtl: true } : { ttl, lease };
-        const written = await (value === null
-          ? keys.delete(key, call)
-          : keys.put(key, value, { ...call, ...lifetime }));
-        return written.ok ? written : undefined;
-      },
+    const call = { ...keyedCall(), ifRevision: old?.revision ?? 0 };
+    const writing =
+      value === null
+        ? keys.delete(key, call)
+        : keys.put(key, value, { ...call, ...(keeps ? { keepTtl: true } : { ttl, lease }) });
+    // A codec that rejects the value counts as an error of `change`.
+    const done = await writing.catch((error: unknown) =>
+      KvorumError.is(error) && error.code !== "invalid_value" ? inDoubtIfUsed(error) : fail(error),
     );
-    if (done === undefined) return undefined;
+    if (!done.ok) return undefined;
     if (value === null) return null;
     const lifetime = keeps ? old : { expires: caller.expiryOf({ ttl }), lease: leaseIdOf(lease) };
     const contentType = contentTypeOf(codec, value);
@@ -172,10 +171,7 @@ export async function putOver<T>(
     }
   }
   if (errors.every(({ code }) => code === "invalid_value")) throw errors[0];
-  throw usedKeyError(
-    "put",
-    "Either its value was different, or the stored fields that it kept have changed since",
-  );
+  throw errors.at(-1);
 }
 
 /**

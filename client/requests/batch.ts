@@ -1,5 +1,5 @@
 import type { Result } from "../base/errors.ts";
-import { KvorumError } from "../base/errors.ts";
+import { badParameter, KvorumError } from "../base/errors.ts";
 import type { Entry, Key, Read, Write } from "../base/types.ts";
 import { textOf } from "../values/bytes.ts";
 import type { Decoding } from "../values/entry.ts";
@@ -24,6 +24,10 @@ export async function runBatch<const Ops extends readonly Operation<unknown>[]>(
   options: Omit<Write, "ttl"> & Read = {},
   grouping: Pick<EncodedBatch, "groups" | "routingKey"> = {},
 ): Promise<BatchResults<Ops>> {
+  if (options.idempotencyKey !== undefined && operations.some(({ writes }) => writes))
+    throw badParameter(
+      "batch: idempotencyKey cannot cover writes that commit separately; use txn, which is atomic",
+    );
   const body = JSON.stringify({ ops: await bodiesOf(operations) });
   const items = await sendBatch(space, { ...grouping, operations, body }, options);
   const results = items.map(async (item, i) => {

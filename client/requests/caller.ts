@@ -5,6 +5,7 @@ import type { Seams } from "../base/seams.ts";
 import { noTracer, type Span, type Tracer } from "../base/tracer.ts";
 import type { Call, Write } from "../base/types.ts";
 import { type Limit, pause, timedOut, within } from "../base/within.ts";
+import { escapeKey } from "../values/bytes.ts";
 import { Discovery, type LearntNode } from "./discovery.ts";
 import { type Endpoint, Endpoints } from "./endpoints.ts";
 import { type Failure, failureOfError, failureOfResponse, Unfinished } from "./failure.ts";
@@ -49,6 +50,7 @@ const continuationStepMsMin = 3_000;
 const routesMs = 2_000;
 /** The requests that the server accepts inside a multiplexed one, and in a client session. */
 const sharedPath = /^\/v1(\/ks\/[^/]+)?\/(kv[/?]|txn$)/;
+const transactionPath = /^\/v1(\/ks\/[^/]+)?\/txn$/;
 /** A scan with a higher limit travels alone, because its page could delay the responses behind it. */
 const sharedScanLimitMax = 100;
 /** Grants and revocations, which the server accepts inside a multiplexed request too. */
@@ -67,6 +69,8 @@ export interface Request extends Routed {
    * one.
    */
   readonly once?: boolean;
+  /** The prefix of the view in which a caller's idempotency key commits once, whatever the keys are (R70). */
+  readonly view?: string;
   /**
    * The result would not fit into the client's session. Its record would then be a row, for which the shard
    * would also look at each earlier write of the session.
@@ -257,6 +261,8 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     const snapshot = request.query?.["snapshot"];
     if (snapshot && this.snapshotReadMs.has(snapshot)) this.snapshotReadMs.set(snapshot, this.seams.nowMs());
     const endpoints = this.#endpoints;
+    if (idempotencyKey !== undefined && request.view !== undefined)
+      return new CallState(request, endpoints, this.#ids.next());
     if (idempotencyKey !== undefined || !request.once)
       return new CallState(request, endpoints, idempotencyKey);
     const sequence = allowsSession ? this.#session.begin(this.timeoutMs(options)) : 0;
@@ -366,7 +372,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   /** Whether a failure with this code makes the call continue under a new idempotency key. */
   #replacesId(state: CallState, options: CallOptions, code?: string): boolean {
     return (
-      options.idempotencyKey === undefined &&
+      options.idempotencyKey !== state.id &&
       state.rejectsId(code) &&
       (state.sequence > 0 || this.#ids.isSkewed(state.id))
     );
@@ -397,11 +403,13 @@ export class Caller<R extends HttpResponse = HttpResponse> {
    */
   #outgoing(
     { request, id, sequence, startedMs, span }: CallState,
-    { action, trace, traceparent = span?.traceparent }: CallOptions,
+    { action, trace, idempotencyKey, traceparent = span?.traceparent }: CallOptions,
     ms: number,
   ): Outgoing {
     const headers = { ...request.headers };
     if (id) headers["idempotency-key"] = id;
+    if (idempotencyKey !== undefined && idempotencyKey !== id)
+      Object.assign(headers, ownKeyHeaders(request, idempotencyKey, id));
     // A listing of versions has an `action` too, as a filter.
     if (action !== undefined && request.method !== "GET") headers["kvorum-action"] = action;
     if (traceparent) headers["traceparent"] = traceparent;
@@ -467,6 +475,13 @@ function markRouted(outgoing: Outgoing, route: Route | undefined, at: number): b
   if (route?.at !== at) return false;
   outgoing.headers["kvorum-routed"] = "1";
   return true;
+}
+
+/** @param attempt - the id under which a server records a failure, which leaves the caller's key unused */
+function ownKeyHeaders({ path, view }: Request, key: string, attempt: string): Record<string, string> {
+  const scope = view ? { "kvorum-idempotency-scope": escapeKey(view) } : {};
+  if (transactionPath.test(path)) return { ...scope, "kvorum-commit-of": key };
+  return { ...scope, "idempotency-key": key, "kvorum-attempt": attempt };
 }
 
 function mayWait({ unavailableShard }: Failure, options: CallOptions): boolean {
@@ -566,7 +581,8 @@ class CallState {
       (last.status === 409 || last.status === 412) && !last.retryable && last.code !== "cross_shard";
     // A limit rejects a write without looking up its key, which an earlier call may have used.
     const mayBeUsed = idempotencyKey && (last.status === 429 || last.problem?.attempt_outcome);
-    const outcome = (this.#inDoubt && !isSettled) || mayBeUsed ? "unknown" : last.outcome;
+    const ownOutcome = (this.#inDoubt && !isSettled) || mayBeUsed ? "unknown" : last.outcome;
+    const outcome = idempotencyKey && last.problem?.committed ? "committed" : ownOutcome;
     // A page of an undo has an action, unless it is a dry run.
     const isWrite = once || (method === "POST" ? action || path.startsWith("/v1/admin/") : method !== "GET");
     const detail = (last.status >= 500 && this.#misdirection) || last.detail;

@@ -51,7 +51,7 @@ export interface Operation<R> {
 export interface OperationResult extends Item {
   readonly deleted?: boolean;
   /** A field that a release lacks would make its `Kvorum` type incompatible, through `BatchResults`. */
-  readonly error?: Omit<Problem, "unavailable_shard" | "deleted_at_least">;
+  readonly error?: Omit<Problem, "unavailable_shard" | "deleted_at_least" | "committed">;
 }
 
 /** Options of `op.put`. */

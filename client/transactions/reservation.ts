@@ -4,8 +4,8 @@ import type { Deadline } from "../requests/deadline.ts";
 import { callJson, jsonPost, type Space } from "../requests/space.ts";
 import { toJson } from "../values/bytes.ts";
 import type { Item } from "../values/entry.ts";
-import { idOf, type Located } from "./commit-slots.ts";
 import type { Contention } from "./contention.ts";
+import { idOf, type Located } from "./located.ts";
 
 /** The server's limits. */
 export const reservedKeysMax = 32;

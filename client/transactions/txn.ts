@@ -4,7 +4,6 @@ import type { Query } from "../requests/caller.ts";
 import { bodiesOf, type Condition, type Operation, type OperationResult } from "../requests/operations.ts";
 import { callJson, type Space } from "../requests/space.ts";
 import { escapeKey } from "../values/bytes.ts";
-import { type CommitOf, ownerHeaders } from "./commit-slots.ts";
 
 /** A transaction over any keys. It is fastest if they are in one shard, as keys with the same `{tag}` are. */
 export interface Transaction<
@@ -77,24 +76,26 @@ export async function sendTransaction(
   space: Space,
   { if: conditions = [], then: onTrue = [], else: onFalse = [] }: Transaction<Operations, Operations>,
   once: boolean,
-  options?: Omit<Write, "ttl"> & CommitOf,
+  options?: Omit<Write, "ttl">,
   commit?: Query,
 ): Promise<{ readonly succeeded: boolean; readonly results: readonly OperationResult[] }> {
-  const { caller, path } = space;
+  const { caller, path, scope: view } = space;
   const compared: readonly { readonly key?: unknown }[] = await bodiesOf(conditions);
   const body = JSON.stringify({ if: compared, then: await bodiesOf(onTrue), else: await bodiesOf(onFalse) });
-  const headers = {
-    "content-type": "application/json",
-    ...(commit && { "kvorum-results": "none" }),
-    ...(options?.idempotencyKey && ownerHeaders(space, options)),
-  };
+  const headers = { "content-type": "application/json", ...(commit && { "kvorum-results": "none" }) };
   // The first key is the transaction's home, and conditions come first. A binary one is not worth decoding.
   const first = compared.find(({ key }) => key !== undefined)?.key;
   const routingKey = escapeKey(typeof first === "string" ? first : (onTrue[0]?.key ?? ""));
   const hasLongResult = Math.max(onTrue.length, onFalse.length) > sessionResultsMax;
-  return callJson(
-    caller,
-    { method: "POST", path: `${path}/txn`, routingKey, query: commit, headers, body, once, hasLongResult },
-    options,
-  );
+  const request = {
+    path: `${path}/txn`,
+    routingKey,
+    query: commit,
+    headers,
+    body,
+    once,
+    hasLongResult,
+    view,
+  };
+  return callJson(caller, { method: "POST", ...request }, options);
 }

@@ -68,6 +68,7 @@ export function assembleRouting(parts: RoutingParts): Routing {
   const configure = (settings: Settings): void => {
     services.configure(settings);
     router.setLimits({ ...router.limits, bytes: settings.max_inflight_bytes });
+    router.transactions.idempotencyKeepMs = settings.idempotency_keep_ms;
     mesh.setLimits({ ...windowsFor(settings.max_value_bytes), ...parts.transportLimits });
   };
   return { routes, router, services, barrier, configure };

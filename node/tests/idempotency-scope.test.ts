@@ -1,6 +1,14 @@
 // @module-tag slow
 import { describe, expect, it, onTestFinished } from "vitest";
-import { batchIdempotencyKey, type ClientWrite, emptyTxn, idempotencyKeyOf, slotBytes } from "#proto";
+import {
+  type ApiType,
+  batchIdempotencyKey,
+  type ClientWrite,
+  emptyTxn,
+  idempotencyKeyOf,
+  noBytes,
+  slotBytes,
+} from "#proto";
 import {
   executeOps,
   type KeyOwner,
@@ -238,11 +246,18 @@ describe("R70: the scope of an idempotency key is the first data key", () => {
 describe("R70: a transaction's idempotency key does not depend on its keys", () => {
   const keyed = (id: string, commitOf?: string): Identity => ({
     id,
-    owner: { name: commitOf ?? id, commitOf },
+    owner: {
+      key: commitOf ?? id,
+      view: noBytes,
+      tenants: ["[]"],
+      formerName: commitOf ?? id,
+      isAttempt: commitOf !== undefined,
+      isKeyRoute: false,
+    },
   });
 
   it("R11: a retry applies once across the upgrade, also through a router that does not know of it", () => {
-    const cluster = new Cluster({ supports: 10 });
+    const cluster = new Cluster({ supports: 11 });
     cluster.admin("keyspaces.create", { name: "left", shards: 1 });
     const lease = cluster.grant(hourMs);
     const shapes = (key: string): Partial<TxnRequest>[] => [
@@ -258,17 +273,35 @@ describe("R70: a transaction's idempotency key does not depend on its keys", () 
       cluster.start(name);
       cluster.until("healthy", () => cluster.isHealthy);
     }
-    cluster.until("version 11", () =>
-      [...cluster.nodes.values()].every((node) => node.clusterVersion() >= 11),
+    const routesOf = (name: string) => cluster.node(name).routes.keyspace("default");
+    cluster.until("version 12", () =>
+      ["n1", "n2", "n3"].every((name) => routesOf(name)?.descriptor.claimsSinceMicros !== undefined),
     );
     expect(send("old", "n2")).toMatchObject([replayed, replayed, replayed]);
     expect(send("new", "n2")).toMatchObject([fresh, fresh, fresh]);
     expect(cluster.request({ then: [increment("other", "left")] }, keyed("new0"))).toMatchObject(conflict);
 
-    Object.assign(cluster.node("n1").router.context, { clusterVersion: () => 10 });
+    expect(cluster.request({ then: [increment("other")] }, keyed("old0"))).toMatchObject(conflict);
+
+    const { descriptor } = routesOf("n1") ?? {};
+    Object.assign(routesOf("n1") ?? {}, { descriptor: { ...descriptor, claimsSinceMicros: undefined } });
     expect(send("new", "n1")).toMatchObject([replayed, replayed, replayed]);
     expect(send("late", "n1")).toMatchObject([fresh, fresh, fresh]);
     expect(send("late", "n2")).toMatchObject([replayed, replayed, replayed]);
+
+    // Once the former records have expired, the claims alone protect the keys.
+    const { transactions } = cluster.node("n2").router;
+    transactions.idempotencyKeepMs = -hourMs;
+    const sendStep = transactions.sender.send.bind(transactions.sender);
+    const keyspaces = new Set<string>();
+    transactions.sender.send = (target, ...rest) => {
+      if (rest[0].kind === "decide") keyspaces.add(target.keyspace.descriptor.name);
+      sendStep(target, ...rest);
+    };
+    const other = (id: string) =>
+      cluster.request({ then: [increment("other")] }, keyed(id), cluster.node("n2"));
+    expect([other("new0"), other("unused")]).toMatchObject([{ ...conflict, isCommitted: true }, fresh]);
+    expect(keyspaces).toEqual(new Set(["default"]));
   });
 
   it("of the commits of one key, one is applied, and a failed one leaves the key unused", () => {
@@ -282,7 +315,7 @@ describe("R70: a transaction's idempotency key does not depend on its keys", () 
     // Another call starts with the same key for its attempt.
     expect(cluster.request({ then: [increment("b")] }, keyed("first", "order"))).toMatchObject(fresh);
     expect(cluster.request({ then: [increment("c")] }, keyed("third", "order"))).toMatchObject(conflict);
-    expect(cluster.request(probe, keyed("probe", "order"))).toMatchObject(conflict);
+    expect(cluster.request(probe, keyed("later-probe", "order"))).toMatchObject(conflict);
     expect(cluster.request(failing, keyed("second", "order"))).toMatchObject(conflict);
     expect(cluster.request(failing, keyed("first", "order"))).toMatchObject({
       succeeded: false,
@@ -314,6 +347,37 @@ describe("R70: a transaction's idempotency key does not depend on its keys", () 
     const counts = [];
     for (const key of ["a/1", "a/2", "b/1"]) counts.push(await cluster.send("root", `GET /v1/kv/${key}`));
     expect(counts).toMatchObject([{ text: "1" }, { status: 404 }, { text: "1" }]);
+  });
+
+  it("a token's other grants do not change the scope of its keys", async () => {
+    const cluster = new TokenCluster("range", 1);
+    onTestFinished(() => cluster.close());
+    await cluster.listenAll();
+    await cluster.send("root", "POST /v1/admin/keyspaces", { name: "other" });
+    let count = 0;
+    const pay = async (prefixes: (string | object)[], key: string, id: string, view?: string) => {
+      const grants = prefixes.map((one) => ({
+        role: "write",
+        ...(typeof one === "string" ? { prefix: one } : one),
+      }));
+      const token = await cluster.create(`token-${++count}`, grants as ApiType<"NewGrants">);
+      const headers = { "idempotency-key": id, ...(view && { "kvorum-idempotency-scope": view }) };
+      const txn = { then: [{ increment: { key, by: count } }] };
+      const { status, body } = await cluster.send<ApiType<"Problem">>(token, "POST /v1/txn", txn, headers);
+      return body.committed === true ? "committed" : status;
+    };
+    expect(await pay(["a/"], "a/1", "gains")).toBe(200);
+    for (const gained of ["c/", "a/1", { keyspace: "other" }, {}])
+      expect(await pay(["a/", gained], "a/2", "gains"), JSON.stringify(gained)).toBe("committed");
+
+    expect(await pay(["a/", "c/"], "a/1", "two")).toBe(200);
+    expect(await pay(["a/", "c/"], "c/1", "two")).toBe("committed");
+    expect(await pay(["a/"], "a/2", "two")).toBe("committed");
+    expect(await pay(["b/", "c/"], "b/1", "two")).toBe(200);
+
+    expect(await pay(["a/"], "a/1", "view", "a%2F")).toBe(200);
+    expect(await pay([{}], "a/2", "view", "a%2F")).toBe("committed");
+    expect(await pay(["b/"], "b/1", "view", "a%2F")).toBe(200);
   });
 });
 

@@ -57,9 +57,10 @@ export function executeOps(
     router.read({ keyspace, key: first.key, timeoutMs, ...freshness, requester }, onRead, shared);
     return;
   }
-  const { id, client, attribution, isRebuild } = request;
+  const { id, owner, client, attribution, isRebuild } = request;
   const txn = { if: none, then: ops, else: none, mode: "independent" } as const;
-  router.execute({ keyspace, txn, timeoutMs, id, client, attribution, isRebuild, requester }, (outcome) => {
+  const intent = { keyspace, txn, timeoutMs, id, owner, client, attribution, isRebuild, requester };
+  router.execute(intent, (outcome) => {
     const isRejected = rejectedAmong(outcome, ops) ?? rejectedByStandby(outcome, ops);
     if (isRejected !== undefined) {
       const others = ops.flatMap((op, i) => (isRejected(op) ? [] : [i]));
@@ -156,7 +157,7 @@ export function executeGroup(
   });
 }
 
-/** Selects one operation's outcome. Only a put with a lease is aborted, and it is alone in its request. */
+/** Selects one operation's outcome. One that is aborted, such as a put with a lease, is alone in its request. */
 function outcomeOfOp(outcome: TxnOutcome, index: number): OpOutcome {
   if (outcome.kind === "failed") return outcome;
   const { shard, servedBy, attempts, replayed } = outcome;

@@ -214,8 +214,8 @@ describe("a callback that hangs", () => {
   });
 });
 
-describe("a repeat with the same idempotencyKey is not applied, and is not reported as not_applied (R67)", () => {
-  const repeated = { code: "idempotency_conflict", outcome: "unknown", retryable: false };
+describe("a repeat with the same idempotencyKey is not applied, and learns of the commit (R67)", () => {
+  const repeated = { code: "idempotency_conflict", outcome: "committed", retryable: false };
   let used = 0;
   const fresh = (): { idempotencyKey: string } => ({ idempotencyKey: `order-${++used}` });
 
@@ -319,7 +319,7 @@ describe("a repeat with the same idempotencyKey is not applied, and is not repor
       timeout: "1m",
       async fetch(url, init) {
         const response = await cluster.fetch(url, init);
-        if (isLossy && new Headers(init.headers).get("idempotency-key") === once.idempotencyKey)
+        if (isLossy && new Headers(init.headers).get("kvorum-commit-of") === once.idempotencyKey)
           throw new TypeError("terminated");
         return response;
       },
@@ -346,7 +346,10 @@ describe("a repeat with the same idempotencyKey is not applied, and is not repor
       urls: cluster.nodes.map(({ url }) => url),
       batching: false,
       async fetch(url, init) {
-        if (deliver !== undefined || new Headers(init.headers).get("idempotency-key") !== once.idempotencyKey)
+        if (
+          deliver !== undefined ||
+          new Headers(init.headers).get("kvorum-commit-of") !== once.idempotencyKey
+        )
           return cluster.fetch(url, init);
         deliver = () => cluster.fetch(url, { ...init, signal: new AbortController().signal });
         await rival.put(key, "rival");

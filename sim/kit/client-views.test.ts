@@ -94,7 +94,7 @@ describe("in a transaction", () => {
       );
     await order();
     await lock.release();
-    await expect(order()).rejects.toMatchObject({ code: "idempotency_conflict", outcome: "unknown" });
+    await expect(order()).rejects.toMatchObject({ code: "idempotency_conflict", outcome: "committed" });
   });
 
   const holders: [string, string, () => Promise<Lease | Lock>][] = [

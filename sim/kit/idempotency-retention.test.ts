@@ -21,11 +21,11 @@ it("R69: a caller's key lasts for the whole retention, and past the limit a new 
   for (let i = 0; i < 30; i++) await pay(`payment-${i}`);
   await expect(pay("payment-1041")).rejects.toMatchObject({
     code: "idempotency_expired",
-    outcome: "unknown",
+    outcome: "committed",
   });
   expect(await retention()).toEqual({ checked: 1, shortened: 0, window_ms: 86_400_000 });
 
-  await kv.admin.changeSettings({ max_idempotency_keys_per_shard: 31 });
+  await kv.admin.changeSettings({ max_idempotency_keys_per_shard: 62 });
   await retention();
   await expect(pay("one-too-many")).rejects.toMatchObject({
     code: "too_many_idempotency_keys",

@@ -1,6 +1,15 @@
-import { emptyTxn, lifetimeOf, type StoredValue, type Txn, type TxnOp, type TxnOpResult } from "#proto";
+import {
+  emptyTxn,
+  lifetimeOf,
+  noBytes,
+  type StoredValue,
+  type Txn,
+  type TxnOp,
+  type TxnOpResult,
+} from "#proto";
 import {
   executeOps,
+  type KeyOwner,
   type OpOutcome,
   type ReadOutcome,
   type Router,
@@ -87,6 +96,11 @@ export function txnOpOf(key: Uint8Array, call: KeyCall): TxnOp {
   const { value, ttlMs, condition } = call;
   const content = { value: bytesOfValue(value), contentType: typeOfValue(value) };
   return { kind: "put", key, ...content, lifetime: lifetimeOf(ttlMs), condition, ...encoding };
+}
+
+/** The owner of a transaction's idempotency key, as the HTTP layer finds it for a token without limits. */
+export function ownerOf(key: string): KeyOwner {
+  return { key, view: noBytes, tenants: ["[]"], formerName: key, isAttempt: false, isKeyRoute: false };
 }
 
 export function keyOf(key: string): Uint8Array {

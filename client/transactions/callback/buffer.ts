@@ -11,8 +11,8 @@ import { counter } from "../../values/codec.ts";
 import type { Stored } from "../../values/entry.ts";
 import { KeyPrefix } from "../../values/ranges.ts";
 import { Rewrite } from "../../values/rewrite.ts";
-import type { Located, Scope } from "../commit-slots.ts";
-import { idOf } from "../commit-slots.ts";
+import type { Located } from "../located.ts";
+import { idOf } from "../located.ts";
 import { TxGate } from "./gate.ts";
 import type { KeyspaceRange, ReadSet, RunReads } from "./reads.ts";
 
@@ -83,7 +83,6 @@ export class TxBuffer {
   readonly #assumed: Condition[] = [];
   /** Two reads saw one key at different revisions. */
   #hasChanged = false;
-  #firstRead: Located | undefined;
 
   /** @param space - where the commit is sent */
   constructor(space: Space, reads: RunReads) {
@@ -183,8 +182,6 @@ export class TxBuffer {
   ): AsyncGenerator<Row> {
     this.gate.checkOpen();
     if (limit <= 0 || isEmpty(range)) return;
-    const { keyspace, start } = range;
-    this.#firstRead ??= { keyspace, key: start.length > 0 ? start : "\0" };
     const scan: ScanState = { range, count: 0 };
     this.#scans.push(scan);
     let cursor: string | undefined;
@@ -207,7 +204,7 @@ export class TxBuffer {
         .sort((a, b) => (reverse ? -1 : 1) * compare(a, b));
       for (const key of keys) {
         const name = textOf(key);
-        const state = this.#stateOf(keyspace, name);
+        const state = this.#stateOf(range.keyspace, name);
         const before = found.get(name);
         if (before !== undefined) {
           this.#observe(state, before);
@@ -274,31 +271,14 @@ export class TxBuffer {
     return { keys: this.#states("read"), ranges: this.#scans.map(({ range }) => range) };
   }
 
-  /**
-   * The scope of an idempotency key. The first read does not depend on the stored data, so a repeat has it on
-   * every branch. The lowest key does not depend on the order of the reads.
-   */
-  scope(): Scope {
-    const read = this.#states("read");
-    const written = this.#states("written");
-    const used = read.length > 0 ? read : written;
-    const lowest = used
-      .filter((one) => !this.shared.has(idOf(one)))
-      .sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1))[0];
-    const keys = new Map<string, Located>();
-    for (const one of [this.#firstRead ?? written[0], lowest])
-      if (one) keys.set(idOf(one), { keyspace: one.keyspace, key: textOf(one.key) });
-    // The server derives the place of the record from the commit's keyspaces and the first key in each.
-    const firstKeys = new Map<string, string>();
-    const starts = this.#scans.flatMap(({ range, consumed }) =>
-      consumed === undefined ? [] : { keyspace: range.keyspace, key: consumed.start },
-    );
-    for (const { keyspace, key } of [...read, ...written, ...starts])
-      if (!firstKeys.has(keyspace)) firstKeys.set(keyspace, textOf(key));
-    return {
-      keys: [...keys.values()],
-      home: JSON.stringify([this.#space.keyspace, ...firstKeys, ...this.guards.keys()]),
-    };
+  /** The keys that the run has used, the written ones first. A range counts as its first key. */
+  usedKeys(): Located[] {
+    const starts = this.#scans.map(({ range }) => ({ keyspace: range.keyspace, key: range.start }));
+    return [
+      ...this.#states("written"),
+      ...this.#states("read"),
+      ...starts.filter(({ key }) => key.length > 0),
+    ];
   }
 
   #states(kind: "read" | "written"): KeyState[] {
@@ -310,7 +290,6 @@ export class TxBuffer {
   /** The value of a key after `writes`. */
   #after(state: KeyState, writes: readonly Buffered[]): Promise<Stored | null> {
     const read = (): Promise<Stored | null> => {
-      this.#firstRead ??= state;
       state.read ??= (state.early ?? this.#reads.get(state)).then((stored) => this.#observe(state, stored));
       return state.read;
     };

@@ -11,8 +11,8 @@ import { type Bounds, boundsOf, compare } from "../../values/bounds.ts";
 import { textOf, toBytes } from "../../values/bytes.ts";
 import { bytes } from "../../values/codec.ts";
 import { type Item, type Stored, storedOf } from "../../values/entry.ts";
-import type { Located } from "../commit-slots.ts";
-import { idOf } from "../commit-slots.ts";
+import type { Located } from "../located.ts";
+import { idOf } from "../located.ts";
 import { sendTransaction } from "../txn.ts";
 import { type SnapshotShare, TxSnapshots } from "./snapshots.ts";
 

@@ -4,14 +4,16 @@ import { QueueEntry } from "../../base/key-queue.ts";
 import type { Span } from "../../base/tracer.ts";
 import { atMost, pause } from "../../base/within.ts";
 import { renewals } from "../../locks/renewal.ts";
+import type { CallOptions } from "../../requests/caller.ts";
 import { Deadline, type Settled } from "../../requests/deadline.ts";
 import { bodiesOf, type Condition } from "../../requests/operations.ts";
 import type { Codec } from "../../values/codec.ts";
-import { CommitSlots, idOf } from "../commit-slots.ts";
 import { type Contention, contentionOf } from "../contention.ts";
+import { idOf } from "../located.ts";
 import { OutsideWrites } from "../outside-writes.ts";
 import { Reservation, reservedKeysMax } from "../reservation.ts";
 import { sendTransaction } from "../txn.ts";
+import { checkUnused, inDoubtIfUsed } from "../used-key.ts";
 import { TxBuffer } from "./buffer.ts";
 import { type TxClient, TxReads } from "./reads.ts";
 import { type Footprint, planRerun, type Rerun } from "./rerun.ts";
@@ -35,7 +37,7 @@ const holdMarginMs = 250;
 
 /**
  * Optimistic concurrency: runs the callback, and commits its writes if all that it read is unchanged. After a
- * conflict the callback runs again, and its new writes get a new idempotency key. A commit whose outcome is
+ * conflict the callback runs again. A commit whose outcome is
  * unknown ends the transaction, because another run could apply it twice (R48).
  */
 export function runCallback<T, R>(
@@ -80,7 +82,7 @@ class TxCall<R> {
   readonly #signal: AbortSignal | undefined;
   readonly #deadline: Deadline;
   readonly #reads: TxReads;
-  readonly #slots: CommitSlots;
+  readonly #idempotencyKey: string | undefined;
   readonly #contention: Contention;
   readonly #reservation: Reservation;
   /** The call was made by the callback of another, so it may only read (R67). */
@@ -101,7 +103,7 @@ class TxCall<R> {
     this.#signal = call.signal;
     this.#deadline = new Deadline(caller, call);
     this.#reads = new TxReads(client, this.#deadline);
-    this.#slots = new CommitSlots(client.space, this.#deadline, "transaction", idempotencyKey);
+    this.#idempotencyKey = idempotencyKey;
     this.#contention = contentionOf(caller);
     this.#mustNotWrite = OutsideWrites.areForbidden(caller);
     this.#reservation = new Reservation(client.space, this.#deadline, this.#contention);
@@ -111,7 +113,7 @@ class TxCall<R> {
     try {
       const { buffer, result } = await this.#repeatUntilValid(span);
       if ("value" in result) return result.value;
-      await this.#slots.checkUnused(result.error, () => buffer.scope().keys);
+      await checkUnused(this.#client.space, this.#keyedCall(), result.error, buffer.usedKeys());
       throw result.error;
     } finally {
       this.#leave();
@@ -234,16 +236,19 @@ class TxCall<R> {
     if (buffer.isInconsistent) return conflicted;
     const guards = [...buffer.guards.values()].map(({ condition }) => condition);
     const transaction = { if: [...buffer.conditions(), ...guards], then: buffer.operations() };
-    const committed = await this.#slots.commit(
-      () => buffer.scope(),
-      () => bodiesOf(transaction.then),
-      async (options) => {
-        const query = { reservation: this.#reservation.take() };
-        const { succeeded } = await sendTransaction(this.#client.space, transaction, true, options, query);
-        return succeeded || undefined;
-      },
-    );
-    return committed === true ? valid : conflicted;
+    const { space } = this.#client;
+    // A codec that rejects a value counts as an error of the callback.
+    await bodiesOf(transaction.then).catch(async (error: unknown) => {
+      await checkUnused(space, this.#keyedCall(), error, buffer.usedKeys());
+      throw error;
+    });
+    const query = { reservation: this.#reservation.take() };
+    const sent = sendTransaction(space, transaction, true, this.#keyedCall(), query);
+    return (await sent.catch(inDoubtIfUsed)).succeeded ? valid : conflicted;
+  }
+
+  #keyedCall(): CallOptions {
+    return { ...this.#deadline.call(), idempotencyKey: this.#idempotencyKey };
   }
 
   /**

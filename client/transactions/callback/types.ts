@@ -19,7 +19,7 @@ import type { Codec } from "../../values/codec.ts";
 
 /**
  * Options of a transaction. With an `idempotencyKey`, a repeat of a transaction that has committed applies
- * nothing, and usually throws `idempotency_conflict` with the outcome `unknown`.
+ * nothing, and throws an error with the outcome `committed`.
  */
 export type TxOptions = Omit<Write, "ttl">;
 

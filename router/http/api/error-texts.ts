@@ -47,7 +47,7 @@ export const errorTexts: Readonly<Record<Code, string>> = {
   misdirected:
     "The request has the `Kvorum-Cluster` of another cluster, or a `Kvorum-Masked-Token` for another process. Nothing was applied. Retry at another address, or with a new pad.",
   idempotency_conflict:
-    "The `Idempotency-Key` was already used for a different request. Use a new key for each request.",
+    "The `Idempotency-Key` was already used for a different request. With `committed: true`, that request has certainly committed. Use a new key for each piece of work.",
   standby:
     "The cluster is a standby: it serves reads, but accepts no writes. Send the write to the primary cluster, or promote this one with `kvorum promote`.",
   too_busy:

@@ -295,13 +295,15 @@ export const requestHeaders = {
     "`*` (the key must not exist), or quoted revisions, none of which may be the key's current revision",
   "Kvorum-Action":
     "Labels the changes in key history, so that one undo can select them: 1 to 64 visible ASCII characters",
+  "Kvorum-Attempt":
+    "For client libraries: a new UUIDv7 for each call. The Idempotency-Key then has the scope of a transaction's, and a write that fails leaves it unused",
   "Kvorum-Bulk":
     "`1` lets the writes of one shard share a command, which is faster, but one locked key then delays them all. It applies to a batch of puts and deletes of different keys, without leases or an Idempotency-Key",
   "Kvorum-Cluster": "On any request: the id of the cluster that may serve it, also after a recovery",
   "Kvorum-Commit-Of":
     "For client libraries, with an Idempotency-Key for each attempt: the idempotency key of a read-modify-write that this transaction attempts to commit. At most one attempt commits, and one that fails leaves this key unused",
   "Kvorum-Idempotency-Scope":
-    "Any text. Transactions with one Idempotency-Key and different scopes are independent, unless they have the same first key and content",
+    "The percent-encoded prefix of a view, or any other text. Transactions with one Idempotency-Key and different scopes are independent, as are writes to different keys with Kvorum-Attempt",
   "Kvorum-Heartbeat":
     "`1` lets an NDJSON stream send empty lines while it passes keys that it omits, such as expired ones. They are not part of a checksum",
   "Kvorum-Masked-Token":

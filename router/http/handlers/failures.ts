@@ -88,6 +88,7 @@ export function problemOf(failure: Failure, head: string): Problem {
   const fields = {
     ...(earliestMicros === undefined ? {} : { earliest: earliestMicros }),
     ...(unavailableShard === undefined ? {} : { unavailable_shard: unavailableShard }),
+    ...(failure.isCommitted && { committed: true }),
     ...(failure.deletedAtLeast === undefined ? {} : { deleted_at_least: failure.deletedAtLeast }),
   };
   return new Problem(code, detail, { head, fields, outcome, retryAfterMs, rejectedBy });

@@ -37,6 +37,8 @@ export interface Failure extends Served {
   readonly isOverWaitBudget?: true;
   /** The request has met a lock, and timed out early, because too little time was left to wait for that. */
   readonly isOutOfTime?: true;
+  /** For a rejected idempotency key: a request with that key has certainly committed (R70). */
+  readonly isCommitted?: true;
   /** For `compacted`: the start of the window of key history, in µs since 1970. */
   readonly earliestMicros?: number;
   /** For a range delete: the number of keys whose deletion was confirmed before the failure. */
@@ -46,6 +48,11 @@ export interface Failure extends Served {
 /** Whether a request was rejected because another one has used its idempotency key. */
 export function isIdempotencyConflict(outcome: object): boolean {
   return "code" in outcome && outcome.code === "idempotency_conflict";
+}
+
+/** Whether a request was rejected because its idempotency key was used, or may have been. */
+export function isUsedKey(outcome: object): outcome is Failure {
+  return isIdempotencyConflict(outcome) || ("code" in outcome && outcome.code === "idempotency_expired");
 }
 
 /** The outcome of `Router.execute`, in either log encoding. Values are views into the response. */

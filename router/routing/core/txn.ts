@@ -26,15 +26,19 @@ export interface SessionWrite extends ClientWrite {
   readonly coversAnyKeys?: boolean | undefined;
 }
 
-/** Whose idempotency key a transaction has. */
+/** A caller's idempotency key, and whose it is. It commits at most once in its keyspace and view (R70). */
 export interface KeyOwner {
-  /** The key with its owner. Of the transactions with one name and keyspace, at most one is applied. */
-  readonly name: string;
-  /**
-   * The transaction is one of several attempts to commit under this key, with different contents. Only the
-   * one that commits is recorded.
-   */
-  readonly commitOf?: string | undefined;
+  readonly key: string;
+  /** The prefix of the caller's view. */
+  readonly view: Uint8Array;
+  /** One or two names of the tenant. A request shares the key with those that have one of these names. */
+  readonly tenants: readonly string[];
+  /** The name of the key and its owner at cluster version 11. */
+  readonly formerName: string;
+  /** The intent's `id` is that of one attempt, under which a failure is recorded in place of the key. */
+  readonly isAttempt: boolean;
+  /** The request came by the route of a single key, so its key is also recorded at that data key. */
+  readonly isKeyRoute: boolean;
 }
 
 /** The argument of `Router.execute`. Keys are user keys, not encoded ones. */
@@ -44,10 +48,10 @@ export interface TxnIntent extends Requested {
   readonly txn: TxnRequest;
   /**
    * Idempotency key: the transaction is applied at most once, however often and through whichever routers it
-   * is sent. The record is stored with the transaction's first key, unless it has an `owner`.
+   * is sent. The record is stored with the transaction's first key.
    */
   readonly id?: string | undefined;
-  /** With `id`, for an atomic transaction: the record does not depend on the transaction's keys (R70). */
+  /** With `id`, for an atomic transaction or a single write. */
   readonly owner?: KeyOwner | undefined;
   /** In place of `id`: the write belongs to a client session (R59). */
   readonly client?: SessionWrite | undefined;
@@ -73,9 +77,10 @@ export type PlainWrite = PlainOperation & { readonly key: Uint8Array };
  * Returns the transaction's only operation if the compact log encoding can express it: an independent put
  * without a TTL, or a delete.
  */
-export function plainWriteOf({ txn }: TxnIntent): PlainWrite | undefined {
+export function plainWriteOf({ txn, owner }: TxnIntent): PlainWrite | undefined {
   const op = txn.then[0];
-  if (op === undefined || txn.then.length > 1 || txn.mode !== "independent") return undefined;
+  if (op === undefined || owner !== undefined || txn.then.length > 1 || txn.mode !== "independent")
+    return undefined;
   if (op.keyspace !== undefined) return undefined;
   const isPlainPut = op.kind === "put" && op.lifetime === undefined && hasBasicEncoding(op);
   const isPlain = isPlainPut || op.kind === "delete";

@@ -4,7 +4,7 @@ import { type KeyOwner, type Procedure, sleep, type TxnOutcome, wait } from "#ro
 import type { VirtualClock } from "#runtime";
 import { Violation } from "../../checker/violation.ts";
 import type { Endpoint } from "../../cluster/endpoint.ts";
-import { keyOf } from "../router-calls.ts";
+import { keyOf, ownerOf } from "../router-calls.ts";
 
 const keepPerShard = 8;
 const key = keyOf("retained");
@@ -44,7 +44,7 @@ export function* checkRecordRetention(clock: VirtualClock, endpoint: Endpoint): 
   for (let i = 0; i <= keepPerShard; i++) yield* execute(`other-${i}`, [small]);
   if (isFresh(yield* execute("first", [put]))) throw violation("other keys have displaced a key (R69)");
 
-  const pay = (to: string) => execute("payment", [{ ...small, key: keyOf(to) }], { name: "payment" });
+  const pay = (to: string) => execute("payment", [{ ...small, key: keyOf(to) }], ownerOf("payment"));
   const payments = [yield* pay("retained-a"), yield* pay("retained-b")];
   if (payments.every(isFresh)) throw violation("transactions with different keys have both committed (R70)");
 }

@@ -25,6 +25,7 @@ import { onlyPrincipal, throughAccount } from "../accounts.ts";
 import { pickOne } from "../choices.ts";
 import type { SharedClientSession } from "../client-session.ts";
 import type { Requests } from "../requests.ts";
+import { ownerOf } from "../router-calls.ts";
 import { coveredRange } from "../scans.ts";
 import { addressOf, isWithin, type NameRange, nameOf, scratchKeyspace } from "./names.ts";
 import type { StorePlan } from "./plan.ts";
@@ -146,11 +147,13 @@ export class StoreClient {
     const isSwap =
       call.if.length > 1 && call.then.length > 1 && call.then.every(({ kind }) => kind === "put");
     const omitsResults = isSwap && call.else.length === 0 && called.order % 2 === 0;
+    // Two idempotency keys in three are a caller's, which the transaction claims (R70).
+    const owner = id !== undefined && called.order % 3 > 0 ? ownerOf(id) : undefined;
     const intent = { ...requestOf(sent), omitsResults, timeoutMs: plan.timeoutMs };
     const copy = (afterMs: number): Procedure =>
       this.#sendCopy(
         operation,
-        { ...intent, ...(write === undefined ? { id } : { client: write.attempt() }) },
+        { ...intent, ...(write === undefined ? { id, owner } : { client: write.attempt() }) },
         reservation,
         afterMs,
       );

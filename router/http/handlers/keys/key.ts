@@ -6,6 +6,7 @@ import { readAttribution } from "../../request/attribution.ts";
 import { jsonOfBytes } from "../../request/byte-values.ts";
 import { parseConditions, parseWriteConditions } from "../../request/conditions.ts";
 import { type KeyedRequest, readContentType, readFreshness, readKeyed } from "../../request/data-request.ts";
+import { readWriteKey } from "../../request/key-owner.ts";
 import { readLeaseId } from "../../request/lease-id.ts";
 import { acceptsParts } from "../../request/switches.ts";
 import { readWriteIdentity, sessionsOffer } from "../../request/write-identity.ts";
@@ -97,6 +98,7 @@ export class KeyHandlers {
     const { keyspace, query, timeoutMs } = request;
     const { router } = this.#context;
     const { id, client } = readWriteIdentity(exchange, query);
+    const owned = readWriteKey(exchange, keyspace, id, op);
     const sender = readAttribution(exchange);
     const attribution = purge === undefined ? sender : purge.attributionOf(sender);
     const continuesPurge = op.kind === "delete" && acceptsParts(exchange);
@@ -106,7 +108,8 @@ export class KeyHandlers {
       keyspace,
       ops: [op],
       timeoutMs,
-      id,
+      id: owned?.id ?? id,
+      owner: owned?.owner,
       client,
       attribution,
       isRebuild,

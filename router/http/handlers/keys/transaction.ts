@@ -3,7 +3,7 @@ import { opFailureTexts, type TxnIntent, type TxnOutcome } from "#router/routing
 import { Problem } from "../../api/problem.ts";
 import { readAttribution } from "../../request/attribution.ts";
 import type { Format } from "../../request/formats.ts";
-import { readKeyOwner } from "../../request/key-owner.ts";
+import { readTransactionKey } from "../../request/key-owner.ts";
 import { readOperationsRequest } from "../../request/operations.ts";
 import { readReservationId } from "../../request/reservation.ts";
 import { hasSwitch } from "../../request/switches.ts";
@@ -46,7 +46,7 @@ export function serveTransaction(exchange: Exchange, body: Uint8Array, context: 
     isRebuild,
     requester: exchange,
     id: identity.id,
-    owner: readKeyOwner(exchange, keyspace, identity.id),
+    owner: readTransactionKey(exchange, keyspace, identity.id, txn),
     client: identity.client,
   };
   const execute = (passed: TxnIntent): void =>

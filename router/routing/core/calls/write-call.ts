@@ -361,6 +361,11 @@ export class WriteCall extends Call {
       const { code, detail, outcome } = idRejections[response.reason];
       if (outcome === "unknown") stats.unknownOutcomes++;
       this.#finish({ ...failureOf(stats, code, detail, { shard, servedBy, attempts, replayed }), outcome });
+    } else if (response.kind === "decided" && this.#onResponded === undefined) {
+      // The first request with this idempotency key had a claim, so a decide has recorded its result.
+      const results =
+        response.failure === undefined ? response.receipt.results : [response.failure.rejection];
+      this.#finish({ kind: "applied", succeeded: true, results, replayed, shard, servedBy, attempts });
     } else {
       if (this.#onResponded === undefined) throw new ProtocolError(`a plain write got ${response.kind}`);
       this.#release();

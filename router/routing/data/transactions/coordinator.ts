@@ -4,6 +4,7 @@ import {
   type Fingerprint,
   isUnlimitedTxn,
   type LockHolder,
+  noFingerprint,
   type Provenance,
   systemKeyspace,
   txnReadBytesMax,
@@ -29,7 +30,15 @@ import type { RouteEntry } from "../../core/routes/route-map.ts";
 import { overLimitDetails } from "../../core/txn.ts";
 import type { WriteIdentity } from "../../core/write-identity.ts";
 import { Completion } from "./completion.ts";
-import { fingerprintOfRequest, homeOf, type Plan, planOf, type Resolved, type Target } from "./plan.ts";
+import {
+  fingerprintOfRequest,
+  homeOf,
+  type LocatedClaim,
+  type Plan,
+  planOf,
+  type Resolved,
+  type Target,
+} from "./plan.ts";
 import type { StepResult, StepSender } from "./step-sender.ts";
 import { type MayDecide, Try, type TryEnd } from "./try.ts";
 
@@ -37,7 +46,6 @@ import { type MayDecide, Try, type TryEnd } from "./try.ts";
 const backoff: Backoff = { minMs: 2, maxMs: 64 };
 /** Below the ticket of every try, so that a probe aborts none (R47). */
 const probeTicket = 1;
-const noFingerprint: Fingerprint = { length: 0, checksum: 0 };
 
 /** Why a try must be repeated, as the error for a request that has no time for another. */
 const setbacks = {
@@ -62,7 +70,10 @@ export interface CoordinatorSpec extends Requested {
   readonly mayDecide?: MayDecide | undefined;
   /** Default: `homeOf` the transaction. */
   readonly home?: Target;
+  /** What the home compares under the identity. Default: the request's fingerprint. */
+  readonly fingerprint?: Fingerprint;
   readonly abortId?: string | undefined;
+  readonly claim?: LocatedClaim | undefined;
 }
 
 /**
@@ -88,7 +99,8 @@ export class Coordinator {
     this.#sender = sender;
     this.#spec = spec;
     this.#home = spec.home ?? homeOf(spec.txn);
-    this.#fingerprint = spec.identity === undefined ? noFingerprint : fingerprintOfRequest(spec.txn);
+    this.#fingerprint =
+      spec.fingerprint ?? (spec.identity === undefined ? noFingerprint : fingerprintOfRequest(spec.txn));
     this.#priority = context.clock.wallMicros();
   }
 
@@ -102,7 +114,7 @@ export class Coordinator {
       const deleted = txn.names.find((name) => cache.keyspace(name) !== txn.routesOf(name));
       if (deleted !== undefined)
         return this.#failed("no_such_keyspace", `keyspace ${deleted} does not exist`);
-      const plan = planOf(txn, this.#home, cache);
+      const plan = planOf(txn, this.#home, cache, this.#spec.claim);
       const outcome = yield* plan === undefined ? this.#backOff({ kind: "cross_shard" }) : this.#try(plan);
       if (outcome !== undefined) return outcome;
     }
@@ -168,8 +180,9 @@ export class Coordinator {
   *#conclude(ended: Try, txnId: string, end: TryEnd): Procedure<TxnOutcome | undefined> {
     this.#attempts += ended.attempts;
     if (end.kind === "withdrawn") return this.#withdrawn();
+    const served = this.#served(end.result);
+    if (end.kind === "unclaimed") return { ...end.result, ...served };
     const { kind, result } = end;
-    const served = this.#served(result);
     if (kind === "condition_failed") return { ...served, kind: "applied", succeeded: false, results: [] };
     if (result.kind === "failed" && kind !== "decide") return { ...undecided(result), ...served };
     if (result.kind !== "responded") {

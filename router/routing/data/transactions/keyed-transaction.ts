@@ -1,125 +1,126 @@
+/**
+ * A transaction, or a single write, under a caller's idempotency key (R70, ADR 138). It carries a claim of
+ * that key, which lies in the request's keyspace and depends on no data key, so two requests meet there. The
+ * transaction's own home decides it, and stores the result for the retries of that one request.
+ * @module
+ */
 import { createHash } from "node:crypto";
-import { equalBytes, type Fingerprint, systemKeyspace } from "#proto";
-import { isIdempotencyConflict, type TxnOutcome } from "../../core/outcome.ts";
-import { type Procedure, ProcedureFailure, rejection } from "../../core/procedure.ts";
-import type { KeyspaceLookup } from "../../core/routes/keyspace-lookup.ts";
-import { encodedIn } from "../../core/routes/route-map.ts";
+import {
+  concatBytes,
+  type Fingerprint,
+  fingerprintOf,
+  keyBytesMax,
+  noBytes,
+  noFingerprint,
+  timeOfId,
+} from "#proto";
+import { type Failure, isIdempotencyConflict, isUsedKey, type TxnOutcome } from "../../core/outcome.ts";
+import { type Procedure, rejection } from "../../core/procedure.ts";
+import { encodedIn, type KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import type { KeyOwner } from "../../core/txn.ts";
-import type { TxnRequest } from "../../core/txn-request.ts";
 import { derivedIdempotencyKey } from "../../core/write-identity.ts";
 import { Coordinator, type CoordinatorSpec, undecided } from "./coordinator.ts";
-import { fingerprintOfRequest, homeOf, scopeOf, type Target } from "./plan.ts";
-import { bindingVote, type Coordination, emptyDecide, isSame, lookUp, type Purpose } from "./scope.ts";
-import type { StepResult } from "./step-sender.ts";
+import { checkFormerUpdate, formerHomeOf, mayHaveFormerRecords } from "./former-records.ts";
+import { encodeRequest, type LocatedClaim } from "./plan.ts";
+import { type Coordination, emptyDecide, type KeyedRequest } from "./scope.ts";
+import { failedVote } from "./tally.ts";
 
-/** A pointer matches every request, so only the home tells two requests apart. */
-const anyRequest: Fingerprint = { length: 0, checksum: 0 };
+/** The hex digits of a claim's key. Claims with equal digits only wait for each other's locks. */
+const claimDigits = 12;
 
-export interface KeyedRequest {
-  readonly spec: CoordinatorSpec;
-  /** The keyspace that the request names as its own. */
-  readonly keyspace: string;
-  readonly id: string;
-  readonly owner: KeyOwner;
-  readonly keyspaces: KeyspaceLookup;
-  /** Runs the transaction with its record at its first key, as below cluster version 11. */
-  readonly runAtFirstKey: () => Procedure<TxnOutcome>;
+export function* runKeyed(through: Coordination, request: KeyedRequest): Procedure<TxnOutcome> {
+  const { spec, id, owner, keyspace } = request;
+  const hasClaims = keyspace.descriptor.claimsSinceMicros !== undefined;
+  if (!hasClaims && owner.isKeyRoute) return yield* request.runAtFirstKey();
+  const encoded = encodeRequest(spec.txn);
+  const fingerprint = fingerprintOf(encoded);
+  const claim = hasClaims ? claimOf(owner, keyspace, fingerprint) : undefined;
+  const abortId = owner.isAttempt ? abortIdOf(id, fingerprint) : undefined;
+  const record = yield* recordOf(through, request, encoded);
+  const outcome = yield* record === undefined
+    ? request.runAtFirstKey()
+    : new Coordinator(through.context, through.sender, { ...spec, ...record, claim, abortId }).run();
+  if (claim === undefined || !isUsedKey(outcome)) return outcome;
+  return yield* withCertainty(through, request, claim, outcome);
 }
 
 /**
- * A transaction under a caller's idempotency key. Its home is an internal key that derives from that
- * idempotency key and its owner alone, so two requests meet there whatever keys they use (R70, ADR 119).
- *
- * The row in which cluster version 10 records the request gets a *pointer* to that home first. A row holds
- * either a record or a pointer, so all attempts of a request take the same path, at any version.
+ * Chooses where the result is recorded, and under which id.
+ * @returns undefined if the request already has a record at its first key
  */
-export class KeyedTransaction {
-  readonly #through: Coordination;
-  readonly #request: KeyedRequest;
-  /** The rows of cluster version 10: at the former home, and last at the first data key. */
-  readonly #rows: readonly Target[];
-
-  constructor(through: Coordination, request: KeyedRequest) {
-    this.#through = through;
-    this.#request = request;
-    const home = homeOf(request.spec.txn);
-    const scope = scopeOf(request.spec.txn) ?? home;
-    this.#rows = isSame(home, scope) ? [home] : [home, scope];
+function* recordOf(
+  through: Coordination,
+  request: KeyedRequest,
+  encoded: Uint8Array,
+): Procedure<Partial<CoordinatorSpec> | undefined> {
+  const { spec, id, owner, keyspace, attribution } = request;
+  const isRecent = mayHaveFormerRecords(through, request);
+  if (spec.txn.request.mode === "independent") {
+    if (isRecent) yield* checkFormerUpdate(through, request);
+    // The record is the one that the write has without a claim, so either form replays the other.
+    const txn = { ...spec.txn, request: { ...spec.txn.request, mode: "atomic" } } as const;
+    const identity = { id: owner.key, ...(attribution?.isPurge && { attribution }) };
+    return { txn, fingerprint: fingerprintOf(encoded), identity };
   }
-
-  *run(): Procedure<TxnOutcome> {
-    const { spec, id, owner, keyspaces, runAtFirstKey } = this.#request;
-    const system = yield* keyspaces.find(systemKeyspace, spec.deadlineMs);
-    if ("code" in system) throw rejection(system.code, system.detail);
-    // A pointer's `txnId` is stored, and never changes: the request's checksum, and the name of its home.
-    const fingerprint = fingerprintOfRequest(spec.txn);
-    const start = `${fingerprint.checksum}/`;
-    let name = yield* this.#nameOfHome();
-    for (const row of this.#rows) {
-      const result = yield* this.#decideNothing(row, id, { txnId: start + name, votes: bindingVote });
-      if (isIdempotencyConflict(result)) return yield* runAtFirstKey();
-      // A retry follows the pointer of its first attempt, whose token may have had other prefixes.
-      const pointer =
-        result.kind === "responded" && result.response.kind === "decided" && result.response.txnId;
-      if (pointer !== false && pointer.startsWith(start)) name = pointer.slice(start.length);
-    }
-    const { context, sender } = this.#through;
-    const home = { keyspace: system, key: encodedIn(system, Buffer.from(`once/${name}`)) };
-    const { commitOf } = owner;
-    if (commitOf !== undefined && isClaim(spec.txn.request)) return yield* this.#probe(home, commitOf);
-    const identity = { id: commitOf ?? id };
-    const abortId = commitOf && abortIdOf(id, fingerprint);
-    return yield* new Coordinator(context, sender, { ...spec, home, identity, abortId }).run();
+  if (isRecent) {
+    const home = yield* formerHomeOf(through, request);
+    return home && { home, identity: { id: owner.isAttempt ? owner.key : id } };
   }
-
-  /**
-   * A commit that can never succeed asks whether another one has. It needs no record, and the replay of one
-   * would hide a later commit.
-   */
-  *#probe(home: Target, commitOf: string): Procedure<TxnOutcome> {
-    const result = yield* this.#decideNothing(home, commitOf, lookUp);
-    if (result.kind !== "responded") return result;
-    const { shard, servedBy, attempts } = result;
-    return { kind: "applied", succeeded: false, results: [], shard, servedBy, attempts, replayed: false };
-  }
-
-  /** It includes the keyspace's id, so a keyspace that is created again starts without used keys. */
-  *#nameOfHome(): Procedure<string> {
-    const { spec, keyspace, owner, keyspaces } = this.#request;
-    const found = yield* keyspaces.find(keyspace, spec.deadlineMs);
-    if ("code" in found && found.code !== "no_such_keyspace") throw rejection(found.code, found.detail);
-    const keyspaceId = "code" in found ? 0 : found.descriptor.id;
-    return createHash("sha256").update(`${keyspaceId} ${owner.name}`).digest("hex").slice(0, 32);
-  }
-
-  /** @throws ProcedureFailure for any failure but a conflict */
-  *#decideNothing(target: Target, id: string, purpose: Purpose): Procedure<StepResult> {
-    const { context, sender } = this.#through;
-    const { deadlineMs, requester } = this.#request.spec;
-    const step = emptyDecide(purpose, anyRequest);
-    const leftMs = deadlineMs - context.clock.nowMs();
-    const result = yield* sender.call({ ...target, requester }, step, leftMs, { id });
-    if (result.kind !== "failed" || isIdempotencyConflict(result)) return result;
-    throw new ProcedureFailure(result.code === "idempotency_expired" ? result : undecided(result));
-  }
+  // The id covers the whole request, so only a request that is allowed the same keys can find the record. The
+  // home may be in another keyspace, and a record without a fingerprint counts towards no limit there.
+  const name = JSON.stringify([keyspace.descriptor.id, owner.isAttempt ? "" : id, owner.view.length]);
+  const recordId = recordIdOf(owner.key, name, concatBytes(owner.view, encoded));
+  return { fingerprint: noFingerprint, identity: { id: recordId } };
 }
 
-/**
- * The idempotency key of a commit's abort, which all copies of the request share. It covers the fingerprint,
- * because the calls under one key give the same `id` to different commits. Records are stored under it: never
- * change it.
- */
+/** The key starts with the view's prefix, so it usually lies in the shard of the view's keys. */
+function claimOf(
+  { key, view, tenants }: KeyOwner,
+  keyspace: KeyspaceRoutes,
+  fingerprint: Fingerprint,
+): LocatedClaim {
+  const digits = createHash("sha256").update(key).digest("hex").slice(0, claimDigits);
+  const place = concatBytes(view.subarray(0, keyBytesMax - claimDigits), Buffer.from(digits));
+  const ids = tenants.map((tenant) => recordIdOf(key, `claim ${tenant}`, view));
+  return { keyspace, key: encodedIn(keyspace, place), ids, fingerprint };
+}
+
+/** Adds to a rejection whether the key has committed. Only a commit records a claim. */
+function* withCertainty(
+  { context, sender }: Coordination,
+  { spec, owner }: KeyedRequest,
+  claim: LocatedClaim,
+  rejected: Failure,
+): Procedure<Failure> {
+  const probe = {
+    ...emptyDecide({ txnId: "probe", votes: failedVote }, noFingerprint),
+    provenance: spec.provenance,
+    claim: { ...claim, fingerprint: noFingerprint },
+  };
+  const target = { keyspace: claim.keyspace, key: claim.key, requester: spec.requester };
+  const result = yield* sender.call(target, probe, spec.deadlineMs - context.clock.nowMs());
+  if (result.kind === "responded" && result.response.kind === "locked")
+    throw rejection("contention", "another request with this Idempotency-Key is being committed");
+  if (result.kind !== "failed") return rejected;
+  if (!isUsedKey(result)) return undecided(result);
+  // A UUIDv7 also counts as expired if it is merely old.
+  const isCertain = isIdempotencyConflict(result) || timeOfId(Buffer.from(owner.key)) === undefined;
+  if (!isCertain) return rejected;
+  return {
+    ...rejected,
+    detail: "a request with this Idempotency-Key has already committed",
+    isCommitted: true,
+  };
+}
+
+/** The id of an attempt's abort, which all copies of the request share. Attempts may share an `id`. */
 export function abortIdOf(id: string, { length, checksum }: Fingerprint): string {
-  const derived = derivedIdempotencyKey(id, Buffer.from(`abort ${length} ${checksum}`));
+  return recordIdOf(id, `abort ${length} ${checksum}`);
+}
+
+/** An id of the same kind as `key`. Records are stored under it: never change it. */
+function recordIdOf(key: string, purpose: string, subject: Uint8Array = noBytes): string {
+  const derived = derivedIdempotencyKey(key, concatBytes(Buffer.from(purpose), subject));
   // With a suffix, a UUIDv7 with `700` would count as a session's key, and expire with those (`kindOfId`).
   return derived.replace(/(?<=^.{13})-700/, "-7ff");
-}
-
-/**
- * Whether a key must both have a value and be absent for the transaction to write. Clients send such requests
- * to leave a record at one key (ADR 39), so that record stays there.
- */
-export function isClaim({ if: [first, second], else: otherwise }: TxnRequest): boolean {
-  if (first?.kind !== "value" || second?.kind !== "exists" || otherwise.length > 0) return false;
-  return !second.exists && first.keyspace === second.keyspace && equalBytes(first.key, second.key);
 }

@@ -1,5 +1,6 @@
 import {
   type Branch,
+  type Claim,
   type CountedRange,
   compareBytes,
   concatBytes,
@@ -34,6 +35,9 @@ export interface Target {
   readonly key: Uint8Array;
 }
 
+/** A claim, and the keyspace of its key. */
+export type LocatedClaim = Claim & Target;
+
 /** A transaction whose keyspaces have been looked up. */
 export interface Resolved {
   readonly request: TxnRequest;
@@ -53,6 +57,7 @@ export class Part implements Target {
   readonly ranges: CountedRange[] = [];
   /** For each of `ranges`, the position of its condition in the request's `counts`. */
   readonly rangesAt: number[] = [];
+  claim: Claim | undefined;
 
   constructor({ keyspace, key }: Target, route: RouteEntry) {
     this.keyspace = keyspace;
@@ -101,15 +106,19 @@ export function homeOf({ request, names, routesOf }: Resolved): Target {
   return { keyspace, key: encodedIn(keyspace, key.subarray(0, keyBytesMax)) };
 }
 
-/** For one keyspace and no ranges, this equals that of the single-shard form, which a retry may take. */
-export function fingerprintOfRequest({ request, names, routesOf }: Resolved): Fingerprint {
+export function fingerprintOfRequest(txn: Resolved): Fingerprint {
+  return fingerprintOf(encodeRequest(txn));
+}
+
+/** For one keyspace and no ranges, this equals the single-shard form, which a retry may take. */
+export function encodeRequest({ request, names, routesOf }: Resolved): Uint8Array {
   const { counts = [] } = request;
   const keyspace = routesOf(names[0]);
   const txn = encodeTxn(request, (key) => encodedIn(keyspace, key));
-  if (names.length === 1 && counts.length === 0) return fingerprintOf(txn);
+  if (names.length === 1 && counts.length === 0) return txn;
   // By name, because a retry is the same request even if a keyspace has been deleted and created again (R22).
   const spaces = [...txnItems(request), ...counts].map((one) => routesOf(one.keyspace).descriptor.name);
-  return fingerprintOf(encode([txn, spaces, counts.map(({ start, end, count }) => [start, end, count])]));
+  return encode([txn, spaces, counts.map(({ start, end, count }) => [start, end, count])]);
 }
 
 /** @returns undefined if the cache knows no shard for some key */
@@ -117,6 +126,7 @@ export function planOf(
   txn: Resolved,
   homeTarget: Target,
   cache: Pick<RouteCache, "lookup">,
+  claim?: LocatedClaim,
 ): Plan | undefined {
   const { request } = txn;
   const parts = new Map<RouteEntry, Part>();
@@ -156,6 +166,11 @@ export function planOf(
       return placeRange(keyspace, range, at, (key) => partAt(keyspace, key));
     });
   if (home === undefined || !isComplete) return undefined;
+  if (claim !== undefined) {
+    const part = partAt(claim.keyspace, claim.key);
+    if (part === undefined) return undefined;
+    part.claim = claim;
+  }
   return { home, others: [...parts.values()].filter((part) => part !== home) };
 }
 

@@ -7,6 +7,8 @@ import type { TxnIntent } from "../../core/txn.ts";
 import type { Applied } from "./slices.ts";
 import type { StepSender } from "./step-sender.ts";
 
+const purgedText = "the request was applied, but a purge has erased its result";
+
 /**
  * Withholds a replayed outcome that holds a purged value (R120). The shard of each value's key decides,
  * because after a split the shard that has stored the outcome may not have seen the purge.
@@ -32,7 +34,7 @@ export function* withoutPurged(
   const served = { shard, servedBy, attempts, replayed };
   const failure =
     checked.code === "idempotency_expired"
-      ? failureOf(stats, checked.code, "the request was applied, but a purge has erased its result", served)
+      ? { ...failureOf(stats, checked.code, purgedText, served), isCommitted: true as const }
       : failureOf(
           stats,
           "timeout",

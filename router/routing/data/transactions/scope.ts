@@ -1,29 +1,20 @@
-import {
-  type Decide,
-  encodeMember,
-  equalBytes,
-  type Fingerprint,
-  timeOfId,
-  txnReadBytesMax,
-  type Vote,
-} from "#proto";
+import { type Attribution, type Decide, encodeMember, equalBytes, type Fingerprint, timeOfId } from "#proto";
 import type { Context } from "../../core/calls/call.ts";
 import { type Failure, isIdempotencyConflict, type TxnOutcome } from "../../core/outcome.ts";
 import { type Procedure, rejection, start } from "../../core/procedure.ts";
+import type { KeyspaceLookup } from "../../core/routes/keyspace-lookup.ts";
+import type { KeyspaceRoutes } from "../../core/routes/route-map.ts";
+import type { KeyOwner } from "../../core/txn.ts";
 import { derivedIdempotencyKey } from "../../core/write-identity.ts";
 import { Coordinator, type CoordinatorSpec, undecided } from "./coordinator.ts";
 import { fingerprintOfRequest, homeOf, type Resolved, scopeOf, type Target } from "./plan.ts";
 import type { StepResult, StepSender } from "./step-sender.ts";
-import { failedVote } from "./tally.ts";
+import { failedVote, lookUpVote } from "./tally.ts";
 import { emptyPart, type MayDecide } from "./try.ts";
 
 /** The fields that distinguish the decides without a part. */
 export type Purpose = Pick<Decide, "txnId" | "votes">;
 
-/** A decide with these votes and no part changes no key, and is recorded under its idempotency key. */
-export const bindingVote: Vote = failedVote;
-/** A decide with these votes replays a record if there is one, and is otherwise rejected unrecorded. */
-const lookUpVote: Vote = { ...failedVote, holds: true, then: { readBytes: txnReadBytesMax + 1 } };
 export const lookUp: Purpose = { txnId: "look-up", votes: lookUpVote };
 /**
  * The `txnId` in a binding's record says which idempotency key the attempts start with at the home. Both
@@ -35,6 +26,21 @@ const derivedKeyBinding = "claim-derived";
 export interface Coordination {
   readonly context: Context;
   readonly sender: StepSender;
+}
+
+/** A request under a caller's idempotency key. */
+export interface KeyedRequest {
+  readonly spec: CoordinatorSpec;
+  /** The keyspace that the request names as its own. */
+  readonly keyspace: KeyspaceRoutes;
+  readonly id: string;
+  readonly owner: KeyOwner;
+  readonly attribution: Attribution | undefined;
+  readonly keyspaces: KeyspaceLookup;
+  /** The setting `idempotency_keep_ms`. */
+  readonly keepMs: number;
+  /** Runs the request without a claim, with its record at its first key. */
+  readonly runAtFirstKey: () => Procedure<TxnOutcome>;
 }
 
 /** Runs a transaction by two-phase commit, at most once per idempotency key and first data key (R70). */
@@ -81,7 +87,7 @@ export function isSame(a: Target, b: Target): boolean {
 }
 
 /**
- * A transaction whose home is not its first data key, which is the scope of its idempotency key (ADR 119). It
+ * A transaction whose home is not its first data key, which is the scope of its idempotency key (R70). It
  * binds the idempotency key to the request at the data key, which rejects every different request. The home
  * then records the decision, which a retry replays: under the same idempotency key, or under a derived one
  * if a request with another data key has used that.
@@ -130,7 +136,7 @@ class BoundTransaction {
   }
 
   #bind(txnId: string): Procedure<StepResult> {
-    return this.#decideNothing(this.#scope, this.#id, { txnId, votes: bindingVote });
+    return this.#decideNothing(this.#scope, this.#id, { txnId, votes: failedVote });
   }
 
   *#continueAfter(binding: StepResult): Procedure<TxnOutcome> {

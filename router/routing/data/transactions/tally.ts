@@ -1,4 +1,11 @@
-import { type BranchTrial, type CountedRange, firstFailure, type Vote, type Voted } from "#proto";
+import {
+  type BranchTrial,
+  type CountedRange,
+  firstFailure,
+  txnReadBytesMax,
+  type Vote,
+  type Voted,
+} from "#proto";
 import { invariant } from "#runtime";
 import type { RangeCount } from "../../core/txn-request.ts";
 import type { Part } from "./plan.ts";
@@ -6,6 +13,8 @@ import type { Part } from "./plan.ts";
 const nothingRead: BranchTrial = { readBytes: 0 };
 /** The votes of a transaction with a failed condition and no second branch. */
 export const failedVote: Vote = { holds: false, then: nothingRead, else: nothingRead };
+/** A decide with these votes replays a record if there is one, and is otherwise rejected unrecorded. */
+export const lookUpVote: Vote = { ...failedVote, holds: true, then: { readBytes: txnReadBytesMax + 1 } };
 
 /** Combines the votes of one try into what its decide carries. */
 export class Tally {

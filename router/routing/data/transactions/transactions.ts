@@ -12,7 +12,8 @@ import { isReadOnly, provenanceOf } from "../../core/txn-request.ts";
 import { attributionIn, entryIdentityOf, identityOf } from "../../core/write-identity.ts";
 import { Completion } from "./completion.ts";
 import type { CoordinatorSpec } from "./coordinator.ts";
-import { isClaim, type KeyedRequest, KeyedTransaction } from "./keyed-transaction.ts";
+import { isFormerMarker } from "./former-records.ts";
+import { runKeyed } from "./keyed-transaction.ts";
 import { neutralKeyspace, type Resolved } from "./plan.ts";
 import { withoutPurged } from "./purged-results.ts";
 import { type Coordination, coordinate, replayRecord } from "./scope.ts";
@@ -38,11 +39,13 @@ export interface Admitted {
 
 /**
  * Runs a transaction as one entry if it has one shard and no range, and otherwise by two-phase commit. One
- * that only reads is first tried without the log. One under a caller's idempotency key has an internal home.
+ * that only reads is first tried without the log. One under a caller's idempotency key claims that key.
  */
 export class Transactions {
   readonly sender: StepSender;
   readonly reads: ValidatedReads;
+  /** The setting `idempotency_keep_ms`, once it is known. */
+  idempotencyKeepMs: number = Number.POSITIVE_INFINITY;
   readonly #context: Context;
   readonly #keyspaces: KeyspaceLookup;
   readonly #through: Coordination;
@@ -86,12 +89,12 @@ export class Transactions {
   #runAll(admitted: Admitted): void {
     const { intent, timeoutMs, permit, done } = admitted;
     const { id, owner } = intent;
-    if (id !== undefined && owner !== undefined && this.#needsKeyedHome(admitted, owner))
-      return this.#runKeyed(admitted, id, owner);
-    const { mode, then: ops } = intent.txn;
-    if (mode !== "independent" || ops.length === 1) return this.#runInLog(admitted);
     const { clock, inFlight } = this.#context;
     const deadlineMs = clock.nowMs() + timeoutMs;
+    if (id !== undefined && owner !== undefined && this.#needsClaim(admitted, owner))
+      return this.#runProcedure(admitted, this.#runKeyed(admitted, id, owner, deadlineMs), deadlineMs);
+    const { mode, then: ops } = intent.txn;
+    if (mode !== "independent" || ops.length === 1) return this.#runInLog(admitted);
     // Each call releases its permit.
     const execute = (slice: TxnIntent): Procedure<TxnOutcome> =>
       wait((executed) =>
@@ -110,8 +113,8 @@ export class Transactions {
     this.#runInLog({ ...admitted, done: onFirst });
   }
 
-  #needsKeyedHome(admitted: Admitted, { commitOf }: KeyOwner): boolean {
-    return this.#canSpan(admitted) && (commitOf !== undefined || !isClaim(admitted.intent.txn));
+  #needsClaim(admitted: Admitted, { isAttempt }: KeyOwner): boolean {
+    return isAttempt || (this.#canSpan(admitted) && !isFormerMarker(admitted.intent.txn));
   }
 
   #runInLog(admitted: Admitted): void {
@@ -182,40 +185,43 @@ export class Transactions {
   }
 
   #coordinate(admitted: Admitted, deadlineMs: number): void {
-    run(this.#runTwoPhase(admitted, deadlineMs), (outcome) => {
+    this.#runProcedure(admitted, this.#runTwoPhase(admitted, deadlineMs), deadlineMs);
+  }
+
+  #runProcedure(admitted: Admitted, procedure: Procedure<TxnOutcome>, deadlineMs: number): void {
+    run(procedure, (outcome) => {
       admitted.permit.release();
       this.#deliver(admitted, deadlineMs, outcome);
     });
   }
 
-  /** Runs a transaction under a caller's idempotency key (R70). */
-  #runKeyed(admitted: Admitted, id: string, owner: KeyOwner): void {
-    const { intent, permit } = admitted;
+  /** Runs a request under a caller's idempotency key (R70). */
+  *#runKeyed(admitted: Admitted, id: string, owner: KeyOwner, deadlineMs: number): Procedure<TxnOutcome> {
+    const { intent } = admitted;
     const { clock, inFlight } = this.#context;
-    const deadlineMs = clock.nowMs() + admitted.timeoutMs;
     const runAtFirstKey = (): Procedure<TxnOutcome> =>
       wait((done) =>
         this.#runInLog({
           ...admitted,
+          intent: { ...intent, id: owner.isAttempt ? owner.key : id },
           timeoutMs: Math.max(1, deadlineMs - clock.nowMs()),
           permit: inFlight.join(0, intent.requester),
           done,
         }),
       );
-    const request = { keyspace: intent.keyspace, id, owner, keyspaces: this.#keyspaces, runAtFirstKey };
-    run(this.#runKeyedSteps(admitted, deadlineMs, request), (outcome) => {
-      permit.release();
-      this.#deliver(admitted, deadlineMs, outcome);
+    // The claim is a part in the request's own keyspace, even if no key is (R50).
+    const names = [...new Set([...admitted.names, intent.keyspace])];
+    const txn = yield* this.#resolve({ intent, names }, deadlineMs);
+    return yield* runKeyed(this.#through, {
+      spec: specOf(admitted, txn, deadlineMs),
+      keyspace: txn.routesOf(undefined),
+      id,
+      owner,
+      attribution: intent.attribution,
+      keyspaces: this.#keyspaces,
+      keepMs: this.idempotencyKeepMs,
+      runAtFirstKey,
     });
-  }
-
-  *#runKeyedSteps(
-    admitted: Admitted,
-    deadlineMs: number,
-    request: Omit<KeyedRequest, "spec">,
-  ): Procedure<TxnOutcome> {
-    const spec = specOf(admitted, yield* this.#resolve(admitted, deadlineMs), deadlineMs);
-    return yield* new KeyedTransaction(this.#through, { ...request, spec }).run();
   }
 
   /** Ends a request. A replayed outcome first passes the check for purged values. */
@@ -237,7 +243,7 @@ export class Transactions {
    * Looks up the keyspaces of a transaction, and that of its home.
    * @throws ProcedureFailure
    */
-  *#resolve({ intent, names }: Admitted, deadlineMs: number): Procedure<Resolved> {
+  *#resolve({ intent, names }: Pick<Admitted, "intent" | "names">, deadlineMs: number): Procedure<Resolved> {
     const needsNeutral =
       names.length > 1 && !names.includes(systemKeyspace) && !names.includes(neutralKeyspace);
     const found = new Map<string, KeyspaceRoutes>();

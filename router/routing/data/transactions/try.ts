@@ -13,12 +13,13 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import type { Requested } from "../../core/calls/in-flight.ts";
+import { type Failure, isUsedKey } from "../../core/outcome.ts";
 import { type Procedure, wait } from "../../core/procedure.ts";
 import type { TxnRequest } from "../../core/txn-request.ts";
 import type { WriteIdentity } from "../../core/write-identity.ts";
 import type { Part, Plan } from "./plan.ts";
 import { backgroundMs, type StepResult, type StepSender, type StepTarget } from "./step-sender.ts";
-import { failedVote, Tally } from "./tally.ts";
+import { failedVote, lookUpVote, Tally } from "./tally.ts";
 
 export const emptyPart: TxnPart = { txn: emptyTxn, ranges: [], positions: { then: [], else: [] } };
 
@@ -38,14 +39,21 @@ export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority">, 
   readonly mayDecide: MayDecide | undefined;
 }
 
+/** The result of the decide. The parts still hold their locks. */
+interface DecideEnd {
+  readonly kind: "decide";
+  readonly result: StepResult;
+}
+
 /** How a try has ended. */
 export type TryEnd =
   /** `mayDecide` has returned false, so no decide was sent. The parts are being aborted. */
   | { readonly kind: "withdrawn" }
   /** A prepare did not vote, so no decide was sent. The parts are being aborted. */
   | { readonly kind: "unprepared"; readonly result: StepResult }
-  /** The result of the decide. The parts still hold their locks. */
-  | { readonly kind: "decide"; readonly result: StepResult }
+  /** The claim's idempotency key was rejected, and the home has no record of this request. */
+  | { readonly kind: "unclaimed"; readonly result: Failure }
+  | DecideEnd
   /** A condition failed, and there is neither a second branch nor an idempotency key to record that under. */
   | { readonly kind: "condition_failed"; readonly result: StepResult };
 
@@ -80,6 +88,7 @@ export class Try {
       return { kind: "withdrawn" };
     }
     if (result !== undefined) {
+      if (isUsedKey(result)) return yield* this.#replay(result);
       if (votedIn(result) === undefined) return { kind: "unprepared", result };
       if (identity === undefined) return { kind: "condition_failed", result };
       // Only the home knows whether an earlier request with this idempotency key failed the condition (R22).
@@ -94,24 +103,42 @@ export class Try {
     return end;
   }
 
-  /** @returns the first result that is no vote under locks, which aborts the try; undefined if none is */
+  /** The request that has used the claim's key may be this one, and then the home has its result. */
+  *#replay(rejection: Failure): Procedure<TryEnd> {
+    const end = yield* this.#decide(emptyPart, lookUpVote, []);
+    const { result } = end;
+    const hasNoRecord = result.kind === "failed" ? isUsedKey(result) : result.replayed !== true;
+    return hasNoRecord ? { kind: "unclaimed", result: rejection } : end;
+  }
+
+  /**
+   * @returns the first result that is no vote under locks, which aborts the try; undefined if none is. That
+   *   of the claim takes precedence, because a used key explains a failed condition (R22).
+   */
   #prepare(): Procedure<StepResult | undefined> {
     const { plan, leftMs } = this.#spec;
     const home = addressOf(plan.home);
     const isSole = plan.others.length === 1;
+    let awaitsClaim = plan.others.some(({ claim }) => claim !== undefined);
+    let setback: StepResult | undefined;
     return wait((done) => {
       for (const part of plan.others) {
-        if (this.#state === "aborted") return;
+        if (this.#state === "aborted" && part.claim === undefined) continue;
         this.#pending += 1;
         const step: Prepare = {
           kind: "prepare",
           ...this.#stepOf(this.#encoded(part, part.ranges)),
           home,
           isSole,
+          claim: part.claim,
         };
         this.#sender.send(this.#targetOf(part), step, leftMs(), (result) => {
           this.#onPrepared(part, result);
-          if (this.#state === "aborted") done(result);
+          const isClaim = part.claim !== undefined;
+          if (isClaim) awaitsClaim = false;
+          if (votedIn(result)?.isLocked !== true && (isClaim || setback === undefined)) setback = result;
+          if (awaitsClaim) return;
+          if (setback !== undefined) done(setback);
           else if (this.#locked.length === plan.others.length) done(undefined);
         });
       }
@@ -156,7 +183,7 @@ export class Try {
     this.#settled();
   }
 
-  *#decide(part: TxnPart, votes: Vote, parts: readonly PartAddress[]): Procedure<TryEnd> {
+  *#decide(part: TxnPart, votes: Vote, parts: readonly PartAddress[]): Procedure<DecideEnd> {
     const { plan, fingerprint, identity, leftMs } = this.#spec;
     const step: Decide = {
       kind: "decide",
@@ -166,6 +193,7 @@ export class Try {
       fingerprint,
       votedMicros: this.#votedMicros,
       abortId: this.#spec.abortId,
+      claim: plan.home.claim,
     };
     const result = yield* this.#sender.call(this.#targetOf(plan.home), step, leftMs(), identity);
     this.attempts += result.attempts;
