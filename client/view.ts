@@ -19,11 +19,11 @@ import { addChecks } from "./arguments/check.ts";
 import { anyValue, bytes, type Codec } from "./values/codec.ts";
 import { KeyPrefix } from "./values/ranges.ts";
 import { prefixed } from "./requests/prefixed.ts";
-import { repeatableMsOf, addSpans, type Space, spaceOf } from "./requests/space.ts";
+import { addSpans, type Space, spaceOf } from "./requests/space.ts";
 import { TypedKeys, unorderedKeys } from "./keys/typed-keys.ts";
 import { inOrder } from "./keys/ordered-writes.ts";
 import { type BatchResults, runBatch } from "./requests/batch.ts";
-import { type Condition, encodedNow, type Operation, unlessLossy } from "./requests/operations.ts";
+import { type Condition, encodedNow, type Operation } from "./requests/operations.ts";
 import {
   runTransaction,
   sendTransaction,
@@ -106,7 +106,7 @@ export class View<T = Value> extends TypedKeys<T> {
     operations: Ops,
     options: Omit<Write, "ttl"> & Read = {},
   ): Promise<BatchResults<Ops>> {
-    const encoded = this.#encoded(operations, options) as object as Ops;
+    const encoded = this.#encoded(operations) as object as Ops;
     return this.#inOrder(encoded, options, (call) => runBatch(this.#space, encoded, call));
   }
 
@@ -134,8 +134,8 @@ export class View<T = Value> extends TypedKeys<T> {
   ): Promise<{ readonly succeeded: boolean }> {
     const encoded = {
       if: this.#encoded(transaction.if),
-      then: this.#encoded(transaction.then, options),
-      else: this.#encoded(transaction.else, options),
+      then: this.#encoded(transaction.then),
+      else: this.#encoded(transaction.else),
     };
     return this.#inOrder([...encoded.then, ...encoded.else], options, async (call) => {
       if (options.results !== false) return runTransaction(this.#space, encoded, call);
@@ -227,11 +227,11 @@ export class View<T = Value> extends TypedKeys<T> {
   }
 
   /** Adds the view's prefix and codec to the parts, and starts to encode them. */
-  #encoded<Part extends Condition>(parts: readonly Part[] = [], options?: Write): Part[] {
+  #encoded<Part extends Condition>(parts: readonly Part[] = []): Part[] {
     const { caller, scope } = this.#space;
     const isPlain = scope === "" && this.#codec === (anyValue as Codec<unknown>);
     const own = isPlain ? parts : parts.map((part) => prefixed(part, new KeyPrefix(scope), this.#codec));
-    return encodedNow(own.map(unlessLossy), caller.seams.warn, repeatableMsOf(this.#space, options));
+    return encodedNow(own, caller.seams.warn);
   }
 }
 

@@ -7,8 +7,7 @@ import type { Call } from "../base/types.ts";
 import type { Tx, TxKeys } from "../transactions/callback/types.ts";
 import { TxRoot } from "../transactions/callback/view.ts";
 import { toBytes } from "../values/bytes.ts";
-import { anyValue, bytes, contentTypeOf, encodeValue, readHasHidden, schemaOf } from "../values/codec.ts";
-import { Rewrite } from "../values/rewrite.ts";
+import { anyValue, bytes, contentTypeOf, encodeValue } from "../values/codec.ts";
 import { checkRoundTrip, givenValues, type Wanted, wantedOf } from "./index-values.ts";
 import {
   type Declared,
@@ -143,7 +142,7 @@ export function setList(lists: TxKeys<readonly string[]>, key: string, list: rea
 /**
  * Encodes a record at once, so that the caller's later changes of `value` do not count.
  * @param source - the transaction in which the caller may have read the record (R98)
- * @param keepTtl - the record keeps its TTL or lease
+ * @param isUpdate - the record keeps its unknown fields, and its TTL or lease
  * @returns the write, for any number of runs
  */
 export async function preparePut<T>(
@@ -151,23 +150,14 @@ export async function preparePut<T>(
   key: string,
   value: T,
   source?: Tx,
-  keepTtl = false,
+  isUpdate = false,
 ): Promise<(tx: Tx) => Promise<void>> {
   const { codec, keyspace } = own;
-  const prefix = `${own.name}!records/`;
-  const place = { keyspace, prefix, key };
-  const parts = schemaOf(codec);
-  if (parts && !source && readHasHidden(codec, prefix, key) !== false) {
-    // The record may stem from that read, so each run reads the data that the schema hides, and keeps it.
-    const merge = new Rewrite().overStored(parts, place, value);
-    return async (tx) => {
-      const encode = () => merge(() => TxRoot.bufferOf(tx).get(keyspace, prefix + key));
-      return (await preparePut({ ...own, codec: { ...codec, encode } }, key, value, tx))(tx);
-    };
-  }
-  const writer = source ? TxRoot.bufferOf(source).rewrite.codecFor(codec, place) : codec;
+  const place = { keyspace, prefix: `${own.name}!records/`, key };
+  const rewrite = source && TxRoot.bufferOf(source).rewrite;
   const contentType = contentTypeOf(codec, value);
-  const encoding = encodeValue(writer, value);
+  const encoding =
+    rewrite?.[isUpdate ? "encodeUpdate" : "encodePut"](codec, place, value) ?? encodeValue(codec, value);
   // The indexes' functions run after the encoding has started, so they cannot change the stored record.
   const given = givenValues(own, value);
   // Without a copy, reused bytes would change the record but not its entries.
@@ -190,7 +180,7 @@ export async function preparePut<T>(
     checkEnforced(own, definition);
     checkRoundTrip(own, definition, key, given, record);
     await setEntries(own, tx, key, wanted, [], trustsList ? definition : []);
-    records.at("", { ...anyValue, contentType }).put(key, encoded, { keepTtl });
+    records.at("", { ...anyValue, contentType }).put(key, encoded, { keepTtl: isUpdate });
   };
 }
 

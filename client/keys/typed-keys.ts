@@ -50,20 +50,12 @@ import {
   expectedRevision,
   freshness,
   leaseIdOf,
-  repeatableMsOf,
   type Space,
   ttlOf,
 } from "../requests/space.ts";
 import { jsonOf } from "../requests/transport/http.ts";
 import { type JsonBytes, textOf } from "../values/bytes.ts";
-import {
-  anyValue,
-  type Codec,
-  contentTypeOf,
-  encodeValue,
-  readHasHidden,
-  schemaOf,
-} from "../values/codec.ts";
+import { anyValue, type Codec, contentTypeOf, encodeValue, schemaOf } from "../values/codec.ts";
 import { bareEntry, countedOf, type Decoding, entryOf, type Item, storedOf } from "../values/entry.ts";
 import { KeyPrefix } from "../values/ranges.ts";
 import { openLive } from "../watches/live.ts";
@@ -72,7 +64,7 @@ import { finishPurge, listChanges } from "./history.ts";
 import { writeMany } from "./many.ts";
 import { enqueue, inOrder } from "./ordered-writes.ts";
 import { type Deleted, deletePages } from "./range-delete.ts";
-import { codecsOver, putOver, type UpdateTarget, update } from "./update.ts";
+import { putOver, type UpdateTarget, update } from "./update.ts";
 
 interface Changed extends Item {
   readonly deleted?: boolean;
@@ -135,9 +127,8 @@ export class TypedKeys<T> implements Keys<T> {
     value: T,
     options: Write & KeepTtl & Attach & Partial<If> = {},
   ): Promise<Done | Refused> {
-    const ifRevision = expectedRevision(options);
     const parts = schemaOf(this.#codec);
-    if (parts && (ifRevision ?? readHasHidden(this.#codec, this.#prefix.text, key) ?? true))
+    if (parts && !parts.dropsUnknown && expectedRevision(options))
       return this.#rewrite(key, (target) => putOver(target, parts, value, options));
     const contentType = contentTypeOf(this.#codec, value);
     const whole = this.#prefix.wholeKey(key);
@@ -148,7 +139,7 @@ export class TypedKeys<T> implements Keys<T> {
       headers: { ...conditionHeaders(options), "content-type": contentType },
     } as const;
     // Encoding starts now, so that later changes of `value` do not count. A failure is thrown by `send`.
-    const encoding = encodeValue(this.#codec, value, repeatableMsOf(this.#space, options));
+    const encoding = encodeValue(this.#codec, value);
     encoding.catch(ignore);
     return await inOrder(this.#space, options, {
       keys: [{ key: whole }],
@@ -205,17 +196,12 @@ export class TypedKeys<T> implements Keys<T> {
     { ttl, keepTtl, lease, ...call }: PutManyOptions = {},
   ): Promise<void> {
     const all = [...entries];
-    const codecs = codecsOver(
-      { space: this.#space, keys: this, codec: this.#codec, prefix: this.#prefix },
-      all,
-      call,
-    );
-    let puts = all.map(([key, value], i) =>
+    let puts = all.map(([key, value]) =>
       op.put(this.#prefix.wholeKey(key), value, {
         ttl,
         keepTtl,
         lease,
-        codec: codecs[i],
+        codec: this.#codec,
       } as PutOperationOptions<T>),
     );
     await inOrder(this.#space, call, {

@@ -1,27 +1,22 @@
 import { type Backoff, backoffMs } from "../base/backoff.ts";
 import { KvorumError, restated, timeoutError } from "../base/errors.ts";
-import type { Attach, Call, Done, Entry, KeepTtl, Key, Keys, Refused, Write } from "../base/types.ts";
+import type { Attach, Done, Entry, KeepTtl, Key, Keys, Refused, Write } from "../base/types.ts";
 import { pause } from "../base/within.ts";
 import { Deadline } from "../requests/deadline.ts";
-import { leaseIdOf, repeatableMsOf, type Space } from "../requests/space.ts";
+import { leaseIdOf, type Space } from "../requests/space.ts";
 import { contentionOf } from "../transactions/contention.ts";
 import { idOf } from "../transactions/located.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
 import { Reservation } from "../transactions/reservation.ts";
 import { checkUnused, inDoubtIfUsed } from "../transactions/used-key.ts";
 import { textOf } from "../values/bytes.ts";
-import {
-  bytes,
-  type Codec,
-  contentTypeOf,
-  readHasHidden,
-  type SchemaParts,
-  schemaOf,
-} from "../values/codec.ts";
+import { bytes, type Codec, contentTypeOf, schemaOf } from "../values/codec.ts";
 import { KeyEntry } from "../values/entry.ts";
 import { keepsLifetime } from "../values/lifetime.ts";
 import type { KeyPrefix } from "../values/ranges.ts";
 import { Rewrite } from "../values/rewrite.ts";
+import { inputOf, type SchemaParts, type StoredForm, storedFormOf } from "../values/stored-form.ts";
+import { jsonCopyOf } from "../values/structure.ts";
 import { updateHoldMsMax, type WriteEntry } from "./write-order.ts";
 
 /** Exponential backoff after a conflict. The cap is low, because a writer that waits long would never win. */
@@ -42,21 +37,25 @@ export interface UpdateTarget<T> {
   readonly queueEntry: Pick<WriteEntry, "wait" | "leave">;
 }
 
-type Rewriting<T> = Pick<UpdateTarget<T>, "keys" | "codec">;
+interface Rewriting<T> extends Pick<UpdateTarget<T>, "keys" | "codec"> {
+  /** Returns what a read gives for the value that `codec` has encoded. */
+  outputOf(value: T): T;
+}
 
 /** The view and the codec for one read and one write, which keeps what the read has hidden (R98). */
-function rewriting<T>(target: UpdateTarget<T>, rewrite: Rewrite): Rewriting<T> {
-  const { space, keys, prefix, key } = target;
-  const own = rewrite.codecFor(target.codec, { keyspace: space.keyspace, prefix: prefix.text, key });
-  if (own === target.codec) return target;
-  // A later call may send the write again to learn its result, which needs the same bytes (R67).
-  let encoded: ReturnType<Codec<T>["encode"]> | undefined;
-  const encode = (value: T) => {
-    encoded ??= own.encode(value);
-    return encoded;
-  };
-  const codec = { ...own, encode };
-  return { keys: keys.at("", codec), codec };
+function rewriting<T>({ space, keys, codec, prefix, key }: UpdateTarget<T>, rewrite: Rewrite): Rewriting<T> {
+  const place = { keyspace: space.keyspace, prefix: prefix.text, key };
+  const reader = rewrite.readerOf(codec, place);
+  if (reader === codec) return { keys, codec, outputOf: (value) => value };
+  const parts = schemaOf(codec);
+  let stored: StoredForm<T> | undefined;
+  async function encode(value: T): Promise<string | Uint8Array> {
+    if (!parts) return await rewrite.encodeUpdate(codec, place, value);
+    stored = await rewrite.merge(parts, place, inputOf(parts, value));
+    return stored.encoded;
+  }
+  const own = { ...reader, encode };
+  return { keys: keys.at("", own), codec: own, outputOf: (value) => (stored ? stored.value : value) };
 }
 
 /**
@@ -82,7 +81,7 @@ export async function update<T>(
 
   /** @returns undefined after a conflict */
   async function run(
-    { keys, codec }: Rewriting<T>,
+    { keys, codec, outputOf }: Rewriting<T>,
     outside: OutsideWrites,
   ): Promise<Entry<T> | null | undefined> {
     const old = await keys.get(key, deadline.call());
@@ -109,7 +108,7 @@ export async function update<T>(
     if (value === null) return null;
     const lifetime = keeps ? old : { expires: caller.expiryOf({ ttl }), lease: leaseIdOf(lease) };
     const contentType = contentTypeOf(codec, value);
-    return new KeyEntry(key, value, { ...lifetime, revision: done.revision, contentType });
+    return new KeyEntry(key, outputOf(value), { ...lifetime, revision: done.revision, contentType });
   }
 
   await queueEntry.wait(deadline.leftMs, options);
@@ -138,8 +137,8 @@ export async function update<T>(
 }
 
 /**
- * A `put` through a schema that completes a read-modify-write: it has `ifRevision`, whose read may have been
- * in another process, or a read of its key has hidden data. It reads the key again to find that data (R98).
+ * A `put` with `ifRevision` through a schema. It completes a read-modify-write, whose read may have been in
+ * another process, so it reads that revision again and keeps its unknown fields, as `update` does (R98).
  */
 export async function putOver<T>(
   target: UpdateTarget<T>,
@@ -151,58 +150,26 @@ export async function putOver<T>(
   const { ifRevision, ifAbsent: _, keepTtl, ttl, lease, idempotencyKey, ...call } = options;
   const deadline = new Deadline(space.caller, call);
   const place = { keyspace: space.keyspace, prefix: prefix.text, key };
-  const encode = new Rewrite().overStored(parts, place, value, repeatableMsOf(space, options));
-  const put = (stored: Entry<Uint8Array> | null) =>
-    keys
-      .at("", { ...codec, encode: () => encode(() => stored) })
-      .put(key, value, { ...options, ...deadline.call() });
+  const given = inputOf(parts, value);
+  // The copy keeps later changes of `value` from counting.
+  const form = jsonCopyOf(given.form);
+  const input = { ...given, value: form, form };
   await target.queueEntry.wait(deadline.leftMs, call);
   const old = await keys.at("", bytes).get(key, deadline.call()).catch(unreadable);
-  if (ifRevision === undefined || old?.revision === ifRevision) return put(old);
-  // The condition fails, unless this call repeats one whose result the server has recorded. The server
-  // recognizes only the same bytes, and the earlier call has sent them either plain or merged.
-  const errors: KvorumError[] = [];
-  for (const stored of [null, old]) {
-    try {
-      return await put(stored);
-    } catch (error) {
-      if (!KvorumError.is(error, "idempotency_conflict", "invalid_value")) throw error;
-      errors.push(error);
-    }
+  const rewrite = new Rewrite();
+  try {
+    if (old) await rewrite.readerOf(codec, place).decode(old.value, old.contentType);
+  } catch {
+    // A value that the schema rejects was not the source of the new one, and is replaced.
   }
-  if (errors.every(({ code }) => code === "invalid_value")) throw errors[0];
-  throw errors.at(-1);
-}
-
-/**
- * Returns the codec for each entry of a `putMany`. Where a read has hidden data, it keeps that data; one
- * request reads all those keys when the first is encoded.
- */
-export function codecsOver<T>(
-  { keys, codec, prefix, space }: Omit<UpdateTarget<T>, "key" | "queueEntry">,
-  entries: readonly (readonly [Key, T])[],
-  call: Call,
-): Codec<T>[] {
-  const parts = schemaOf(codec);
-  const merged: Key[] = [];
-  let reading: Promise<(Entry<Uint8Array> | null)[] | null> | undefined;
-  return entries.map(([key, value]) => {
-    if (!parts || readHasHidden(codec, prefix.text, key) === false) return codec;
-    const at = merged.push(key) - 1;
-    const encode = new Rewrite().overStored(
-      parts,
-      { keyspace: space.keyspace, prefix: prefix.text, key },
-      value,
-    );
-    const load = async () => {
-      reading ??= keys
-        .at("", bytes)
-        .getMany(merged, new Deadline(space.caller, call).call())
-        .catch(unreadable);
-      return (await reading)?.[at] ?? null;
-    };
-    return { ...codec, encode: () => encode(load) };
+  const { encoded } = await rewrite.merge(parts, place, input).catch((error: unknown) => {
+    // The condition fails, so the fields of another revision must not reject the put.
+    if (old?.revision !== ifRevision) return storedFormOf(parts, input);
+    throw error;
   });
+  return await keys
+    .at("", { ...codec, encode: () => encoded })
+    .put(key, value, { ...options, ...deadline.call() });
 }
 
 /** The put has not been sent when its read fails. Without access, the put reports that itself. */

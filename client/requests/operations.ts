@@ -16,16 +16,8 @@ import type {
 } from "../base/types.ts";
 import { boundsOf } from "../values/bounds.ts";
 import { toJson } from "../values/bytes.ts";
-import {
-  anyValue,
-  type Codec,
-  contentTypeOf,
-  dropAdvice,
-  encodeValue,
-  readHasHidden,
-} from "../values/codec.ts";
+import { anyValue, type Codec, contentTypeOf, encodeValue } from "../values/codec.ts";
 import { countedOf, type Decoding, entryOf, type Item, storedOf } from "../values/entry.ts";
-import { reject } from "../values/json-text.ts";
 import type { Problem } from "./failure.ts";
 import { expectedRevision, leaseIdOf, type Space, ttlOf } from "./space.ts";
 
@@ -84,14 +76,14 @@ const uncheckedOp: Operations = {
   put: <T>(key: Key, value: T, options: PutOperationOptions<T> & Partial<If> = {}): Operation<Done> => ({
     key,
     writes: true,
-    async body(_, repeatableMs?: number) {
+    async body() {
       const codec = options.codec ?? (anyValue as unknown as Codec<T>);
 
       return {
         put: {
           key: toJson(key),
           content_type: contentTypeOf(codec, value),
-          value: toJson(await encodeValue(codec, value, repeatableMs)),
+          value: toJson(await encodeValue(codec, value)),
           ttl: ttlOf(options),
           keep_ttl: options.keepTtl || undefined,
           lease: leaseIdOf(options.lease),
@@ -101,7 +93,6 @@ const uncheckedOp: Operations = {
     },
     // A put without a condition is never `Refused`.
     read: writtenOf as () => Done,
-    ...(options.codec && expectedRevision(options) !== 0 && { replacesThrough: options.codec }),
     ...retyped((codec: Codec<T>) => uncheckedOp.put(key, value, { codec, ...options })),
   }),
   get: <T>(key: Key, own?: Codec<T>): Operation<Entry<T> | null> => ({
@@ -154,12 +145,6 @@ export interface Condition {
    */
   readonly body: (warn?: Warn) => Promise<object>;
 }
-
-/**
- * The `body` of a condition or an operation, as the client calls it.
- * @param repeatableMs - the wall time, if the request has the caller's own idempotency key
- */
-type Body = (warn?: Warn, repeatableMs?: number) => Promise<object>;
 
 /** The type of {@link when}. */
 export interface Conditions {
@@ -221,8 +206,8 @@ export function inKeyspace<Part extends Condition | Operation<unknown>>(keyspace
 /** Returns the part with fields added to its JSON form, or replaced. */
 export function withFields<Part extends Condition>(part: Part, fieldsOf: (own: object) => object): Part {
   const changed = (own: object): object => ({ ...own, ...fieldsOf(own) });
-  const body: Body = async (...args) => {
-    const form = await (part.body as Body)(...args);
+  const body: Condition["body"] = async (warn) => {
+    const form = await part.body(warn);
     // An operation has its fields under the name of its kind.
     if (!("read" in part)) return changed(form);
     return Object.fromEntries(Object.entries(form).map(([kind, own]) => [kind, changed(own)]));
@@ -244,21 +229,6 @@ export function withDefaultCodec<Part extends Condition, T>(part: Part & Retyped
   return (part.withCodec?.(codec) as Part | undefined) ?? part;
 }
 
-/**
- * Makes the encoding of a put fail if it would drop the data that a read of its key has hidden (R98). An
- * operation cannot read its key to keep that data.
- */
-export function unlessLossy<Part extends Condition>(
-  part: Part & { readonly key?: Key; readonly replacesThrough?: Codec<unknown> },
-): Part {
-  const { key = "", replacesThrough } = part;
-  if (!replacesThrough || !readHasHidden(replacesThrough, "", key)) return part;
-  const message =
-    `op.put of ${JSON.stringify(toJson(key))} would drop fields that the schema strips; use ` +
-    `a view's put or a transaction, ${dropAdvice}`;
-  return { ...part, body: async () => reject(message) };
-}
-
 /** Like `inKeyspace`, but names only another keyspace than the request's. */
 export function located<Part extends Condition>(space: Space, keyspace: string, part: Part): Part {
   return keyspace === space.keyspace ? part : inKeyspace(keyspace, part);
@@ -272,13 +242,9 @@ export function bodiesOf(parts: readonly Condition[]): Promise<object[]> {
  * Starts to encode the parts, so that later changes of their values do not count.
  * @param warn - receives the warnings of parts that the application has created
  */
-export function encodedNow<Part extends Condition>(
-  parts: readonly Part[],
-  warn?: Warn,
-  repeatableMs?: number,
-): Part[] {
+export function encodedNow<Part extends Condition>(parts: readonly Part[], warn?: Warn): Part[] {
   return parts.map((part) => {
-    const body = (part.body as Body)(warn, repeatableMs);
+    const body = part.body(warn);
     // The request reports a failure.
     body.catch(ignore);
     return { ...part, body: () => body };
@@ -298,9 +264,9 @@ function checked<T extends object>(scope: string, create: T, signatures: Record<
       check(args, (message) => warnings.push(message));
       const part = run(...args);
       if (warnings.length === 0) return part;
-      const body: Body = (warn, repeatableMs) => {
+      const body: Condition["body"] = (warn) => {
         for (const message of warnings) warn?.(message);
-        return (part.body as Body)(warn, repeatableMs);
+        return part.body(warn);
       };
       return { ...part, body };
     };

@@ -91,11 +91,3 @@ export function ttlOf({ ttl }: Write): string | undefined {
 export function leaseIdOf(lease: Lease | string | undefined): string | undefined {
   return typeof lease === "object" ? lease.id : lease;
 }
-
-/** The wall time, if the caller may repeat the write under its own idempotency key. */
-export function repeatableMsOf(
-  { caller }: Space,
-  { idempotencyKey }: { readonly idempotencyKey?: string | undefined } = {},
-): number | undefined {
-  return idempotencyKey === undefined ? undefined : caller.seams.wallMs();
-}

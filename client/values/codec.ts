@@ -1,13 +1,11 @@
 import { schema as checkSchema, jsonOptions } from "../arguments/arguments.ts";
 import { classOf, ignore, kindOf } from "../arguments/check.ts";
 import type { Issue } from "../base/errors.ts";
-import type { Codec, Json, Key, Value } from "../base/types.ts";
-import { isWellFormed, textOf, utf8Of } from "./bytes.ts";
-import { hasHidden, noteHidden } from "./hidden-keys.ts";
-import { parse, reject, stringify } from "./json-text.ts";
-import { losesData } from "./origin.ts";
-import { textAt } from "./patches.ts";
-import { storedFormOf, type Writer } from "./stored-form.ts";
+import type { Codec, Json, Value } from "../base/types.ts";
+import { isWellFormed, utf8Of } from "./bytes.ts";
+import { encodeAdvice, parse, reject, stringify } from "./json-text.ts";
+import { inputOf, type SchemaParts, storedFormOf } from "./stored-form.ts";
+import { partAt } from "./structure.ts";
 
 export type { Codec };
 
@@ -77,24 +75,10 @@ export interface JsonOptions<Stored = Record<string, unknown>, Output = never> {
    */
   readonly encode?: ((value: Output) => unknown) | undefined;
   /**
-   * What a write does with the stored fields that the schema strips. `keep`, the default: a write after a
-   * read keeps them. `drop`: it deletes them. Those of the value that you pass are never stored.
+   * What `update` does with the stored fields that the schema strips. `keep`, the default: it keeps them.
+   * `drop`: it deletes them, as `put` does. Those of the value that you pass are never stored.
    */
   readonly unknownFields?: "keep" | "drop" | undefined;
-}
-
-/** A stored JSON text, and the schema's input and output for it. */
-export interface Decoded<T> {
-  readonly encoded: string;
-  readonly stored: unknown;
-  readonly value: T;
-}
-
-/** The steps of a `json` codec with a schema. */
-export interface SchemaParts<T> extends Writer {
-  readonly schema: object;
-  read(bytes: Uint8Array): Promise<Decoded<T>>;
-  readonly dropsUnknown: boolean;
 }
 
 /** All copies of this module share it. It is not enumerable, so `{ ...codec, encode }` is a custom codec. */
@@ -119,8 +103,8 @@ export const plainJson: Codec<unknown> = {
 export function json<T = Json>(...none: never[]): Codec<T>;
 /**
  * JSON values validated by a Standard Schema (zod, valibot, arktype and others). A read returns the schema's
- * output. A write stores its valid input, with the schema's defaults and without the fields that it does not
- * declare. A write after a read of its key keeps the stored fields that the schema strips.
+ * output. A write stores that output, and is rejected if reading it would give another value. `put` replaces
+ * the stored value, and `update` keeps the stored fields that the schema strips.
  * @param options - a number is ignored, because `schemas.map(json)` passes an index
  * @throws KvorumError `invalid_value` with the schema's `issues`; `bad_parameter` if `schema` is not a schema
  */
@@ -135,40 +119,40 @@ export function json(...given: never[] | [StandardSchemaV1, unknown?]): Codec<un
   checkSchema(schema, "json: schema", ignore);
   const checked = jsonOptions(options, "json: options", ignore) as JsonOptions<unknown, unknown>;
   const { upgrade, encode, unknownFields } = checked;
-  async function validate(input: unknown, when: string): Promise<unknown> {
+  async function validate(input: unknown, when: string, remedy = ""): Promise<unknown> {
     const result = await schema["~standard"].validate(input);
     if (result.issues === undefined) return result.value;
     const { issues } = result;
     const advice = issues.some((issue) => expectsDate(issue, input)) ? dateAdvice : "";
-    return reject(`${when}: ${issues.map(issueText).join("; ")}${advice}`, { issues });
+    return reject(`${when}: ${issues.map(issueText).join("; ")}${advice}${remedy}`, { issues });
   }
+  // The value to write has the type of the schema's output, which may be no valid input.
+  const remedy = encode ? "" : `; ${encodeAdvice}`;
   const parts: SchemaParts<unknown> = {
     schema,
-    async read(bytes) {
-      const encoded = textIn(bytes);
+    dropsUnknown: unknownFields === "drop",
+    hasUpgrade: upgrade !== undefined,
+    async read(encoded) {
       const parsed = parse(encoded);
       const stored = upgrade ? await upgraded(parsed, upgrade) : parsed;
-      const value = await validate(stored, "the value read does not match the schema");
-      return { encoded, stored, value };
+      return { stored, value: await validate(stored, "the value read does not match the schema") };
     },
-    check: (encoded) => validate(parse(encoded), "the value to write does not match the schema"),
-    invert: encode && ((value) => stringify(inverted(value, encode), true)),
-    dropsUnknown: unknownFields === "drop",
+    check: (encoded) => validate(parse(encoded), "the value to write does not match the schema", remedy),
+    invert: (value) => (encode ? inverted(value, encode) : value),
   };
   const codec: Codec<unknown> = {
     contentType: jsonType,
-    encode: async (value) => await storedFormOf(parts, inputOf(parts, value), {}),
-    decode: async (value) => (await parts.read(value)).value,
+    encode: async (value) => (await storedFormOf(parts, inputOf(parts, value))).encoded,
+    decode: async (value) => (await parts.read(textIn(value))).value,
   };
   return Object.defineProperty(codec, partsKey, { value: parts });
 }
 
-export const dropAdvice = 'or pass { unknownFields: "drop" } to json';
-
 const dateAdvice = "; a Date is stored as text, so use z.coerce.date()";
 
 function expectsDate(issue: Issue, input: unknown): boolean {
-  return /date/i.test(issue.message) && /^"\d+-\d\d-\d\dT/.test(textAt(input, pathOf(issue)) ?? "");
+  const field = partAt(input, pathOf(issue));
+  return /date/i.test(issue.message) && typeof field === "string" && /^\d+-\d\d-\d\dT/.test(field);
 }
 
 async function upgraded(stored: unknown, upgrade: (stored: unknown) => unknown): Promise<unknown> {
@@ -184,20 +168,6 @@ function inverted(value: unknown, encode: (value: unknown) => unknown): unknown 
     return encode(value);
   } catch (cause) {
     return reject(`encode rejects the value to write: ${cause}`, { cause });
-  }
-}
-
-/** The JSON text that the schema validates for a value to write. */
-export function inputOf({ invert }: Writer, value: unknown): string {
-  return invert?.(value) ?? stringify(value, true);
-}
-
-/** Whether a write of the value read would lose stored data. Never throws. */
-export function isLossy<T>({ invert }: Writer, { stored, value }: Decoded<T>): boolean {
-  try {
-    return losesData(stored, invert ? JSON.parse(invert(value)) : value);
-  } catch {
-    return true;
   }
 }
 
@@ -231,45 +201,13 @@ export function contentTypeOf<T>(codec: Codec<T>, value: T): string {
 
 /**
  * Encodes a value for a request.
- * @param repeatableMs - the wall time, if the request has the caller's own idempotency key
  * @throws KvorumError `invalid_value`, or what a custom codec throws
  */
-export async function encodeValue<T>(
-  codec: Codec<T>,
-  value: T,
-  repeatableMs?: number,
-): Promise<string | Uint8Array> {
+export async function encodeValue<T>(codec: Codec<T>, value: T): Promise<string | Uint8Array> {
   if ((codec as Codec<unknown>) === anyValue) return encodeAny(value);
   if ((codec as Codec<unknown>) === plainJson) return stringify(value);
-  const parts = schemaOf(codec);
-  if (parts) return await storedFormOf(parts, inputOf(parts, value), { repeatableMs });
   if (typeof codec.encode !== "function") reject("the codec has no encode method");
   return storable(await codec.encode(value));
-}
-
-/** Decodes the value of a key, and remembers whether its schema has hidden stored data. */
-export function decodeValue<T>(
-  codec: Codec<T>,
-  prefix: string,
-  key: Key,
-  bytes: Uint8Array,
-  contentType: string,
-): T | Promise<T> {
-  const parts = schemaOf(codec);
-  if (parts === undefined || parts.dropsUnknown) return codec.decode(bytes, contentType);
-  return parts.read(bytes).then((decoded) => {
-    if (isLossy(parts, decoded)) noteHidden(parts.schema, prefix + textOf(key));
-    return decoded.value;
-  });
-}
-
-/**
- * Whether a read of the key through the codec has hidden stored data, which a put must keep.
- * @returns undefined if that is not known any more
- */
-export function readHasHidden<T>(codec: Codec<T>, prefix: string, key: Key): boolean | undefined {
-  const parts = schemaOf(codec);
-  return parts !== undefined && !parts.dropsUnknown && hasHidden(parts.schema, prefix + textOf(key));
 }
 
 function encodeAny(value: unknown): string | Uint8Array {
@@ -292,7 +230,7 @@ function bytesOf(value: unknown): Uint8Array | undefined {
   return classOf(value) === "ArrayBuffer" ? new Uint8Array(value as ArrayBuffer) : undefined;
 }
 
-function textIn(value: Uint8Array): string {
+export function textIn(value: Uint8Array): string {
   return utf8Of(value) ?? reject("the value read is not UTF-8 text");
 }
 

@@ -1,7 +1,7 @@
 import { KvorumError } from "../base/errors.ts";
 import type { Counted, Entry, Key, OnInvalid } from "../base/types.ts";
 import { fromJson, type JsonBytes, textOf, toBytes } from "./bytes.ts";
-import { type Codec, decodeValue } from "./codec.ts";
+import type { Codec } from "./codec.ts";
 
 /** A value and its metadata in a JSON response. */
 export interface Item {
@@ -55,7 +55,7 @@ export async function entryOf<T>(
   stored: Stored,
 ): Promise<Entry<T> | null> {
   try {
-    const decoded = await decodeValue(codec, prefix, key, stored.value, stored.contentType);
+    const decoded = await codec.decode(stored.value, stored.contentType);
     return new KeyEntry(key, decoded, stored);
   } catch (thrown) {
     const isOwn = KvorumError.is(thrown, "invalid_value");

@@ -5,18 +5,21 @@
 import { classOf, type Fields, kindOf } from "../arguments/check.ts";
 import { type ErrorFacts, KvorumError } from "../base/errors.ts";
 
+export const encodeAdvice = "if the schema converts values, pass its inverse to json as { encode }";
+
 /**
  * Rejects what `JSON.stringify` would silently omit, or turn into `null`, `{}` or an object of indexes.
  * @param isValidated - a schema checks the result, and reports any missing part that it declares
  * @throws KvorumError `invalid_value`
  */
 export function stringify(value: unknown, isValidated = false): string {
+  const remedy = isValidated ? `; ${encodeAdvice}` : "";
   function check(this: Fields, name: string, field: unknown): unknown {
     // `field` is the result of `toJSON`, if the original has that method.
     const original = typeof field === "object" ? this[name] : field;
     if (field === null && classOf(original) === "Date") unfit("an invalid Date", name);
     if (isLost(field) || (!isValidated && isChanged(original, Array.isArray(this))))
-      unfit(typeof field === "number" ? `${field}` : kindOf(original), name);
+      unfit(typeof field === "number" ? `${field}` : kindOf(original), name, remedy);
     if (isInstance(field) && hasPrivateFields(field, isValidated))
       unfit("an instance with private fields", name, "; give its class a toJSON method");
     return field;
@@ -28,7 +31,7 @@ export function stringify(value: unknown, isValidated = false): string {
     if (cause instanceof KvorumError) throw cause;
     reject(`the value cannot be represented in JSON: ${cause}`, { cause });
   }
-  return encoded ?? unfit(kindOf(value), "");
+  return encoded ?? unfit(kindOf(value), "", remedy);
 }
 
 function unfit(what: string, field: string, remedy = ""): never {

@@ -65,25 +65,20 @@ const callbacks: Record<string, Path> = {
   update: (codec, change) => kv.at(prefix, codec).update("a", (old) => old && change(old)),
   "tx.update": (codec, change) =>
     kv.transaction((tx) => tx.at(prefix, codec).update("a", (old) => old && change(old))),
-  "tx.get and tx.put": (codec, change) =>
+  "tx.scan and tx.update": (codec, change) =>
     kv.transaction(async (tx) => {
-      const old = await tx.at(prefix, codec).get("a");
-      if (old) tx.at("", codec).put(`${prefix}a`, change(old.value));
-    }),
-  "tx.scan and tx.put": (codec, change) =>
-    kv.transaction(async (tx) => {
-      const orders = tx.at(prefix, codec);
-      for (const { key, value } of await orders.scan({})) orders.put(key, change(value));
+      for (const { key, value } of await tx.at(prefix, codec).scan({}))
+        await tx.at("", codec).update(prefix + key, () => change(value));
     }),
   "a collection's update": (codec, change) =>
     kv.collection("orders", { codec }).update("a", (old) => old && change(old)),
-  "a collection's index and put": async (codec, change) => {
+  "a collection's index and update": async (codec, change) => {
     const indexes = { street: { by: (order: Order) => order.address.street, unique: true } } as const;
     const orders = kv.collection("orders", { codec, indexes });
     await orders.buildIndex("street");
     await kv.transaction(async (tx) => {
       const old = await orders.in(tx).index("street").get("s");
-      if (old) await orders.in(tx).put(old.key, change(old.value));
+      if (old) await orders.in(tx).update(old.key, () => change(old.value));
     });
     expect(await orders.checkIndexes()).toEqual([]);
   },
@@ -91,22 +86,6 @@ const callbacks: Record<string, Path> = {
 const conditionalPut: Path = async (codec, change) => {
   const old = await kv.at(prefix, codec).get("a");
   if (old) await kv.at(prefix, codec).put("a", change(old.value), { ifRevision: old.revision });
-};
-
-function afterGet(write: (codec: Codec<Order>, order: Order) => Promise<unknown>): Path {
-  return async (codec, change) => {
-    const { value } = (await kv.at(prefix, codec).get("a")) ?? expect.unreachable();
-    return write(codec, change(value));
-  };
-}
-
-/** The writes whose value stems from a read outside a callback. */
-const puts: Record<string, Path> = {
-  "a put with ifRevision": conditionalPut,
-  put: afterGet((codec, order) => kv.at(prefix, codec).put("a", order)),
-  putMany: afterGet((codec, order) => kv.at(prefix, codec).putMany([["a", order]])),
-  "tx.put": afterGet((codec, order) => kv.transaction((tx) => tx.at(prefix, codec).put("a", order))),
-  "a collection's put": afterGet((codec, order) => kv.collection("orders", { codec }).put("a", order)),
 };
 
 const refusal = (part: string) => ({
@@ -172,7 +151,7 @@ describe.each([
     check(path, [...changes, ...elementChanges]),
   );
 
-  it.each(Object.entries(puts))("are kept by %s after a get", (_, path) => check(path, changes));
+  it("are kept by a put with ifRevision", () => check(conditionalPut, changes));
 
   it("do not appear in a result", async () => {
     const orders = kv.at(prefix, codec);
@@ -194,7 +173,7 @@ describe("R98: an element of unknown origin", () => {
     return copy;
   };
 
-  it.each(Object.entries({ ...callbacks, ...puts }))("is rejected by %s", async (_, path) => {
+  it.each(Object.entries({ ...callbacks, conditionalPut }))("is rejected by %s", async (_, path) => {
     await expect(path(zod, cloned)).rejects.toMatchObject(refusal('elements of "lines"'));
     expect(await raw()).toEqual(stored);
   });
@@ -227,22 +206,25 @@ describe("R98: an element of unknown origin", () => {
     expect(await raw("k")).toEqual({ lines: [{ price: 5 }, { price: 5 }] });
   });
 
-  it("is rejected if the schema would convert a number of the element again", async () => {
-    const seconds = z.number().transform((ms) => Math.floor(ms / 1_000));
-    const view = kv.at("", json(z.object({ sku: z.string(), time: seconds }).array()));
-    const stored = [{ sku: "a", time: 60_000 }];
-    await kv.put("k", stored);
-    const { value } = (await view.get("k")) ?? expect.unreachable();
-    const renamed = value.map((line) => ({ ...line, sku: "b" }));
-    await expect(view.put("k", renamed)).rejects.toThrow("elements of");
-    await expect(view.update("k", () => renamed)).rejects.toThrow("elements of");
-    expect(await raw("k")).toEqual(stored);
+  it("is rejected if it equals several stored ones, of which one is removed", async () => {
+    const view = kv.at("", json(z.object({ n: z.number() }).array()));
+    const before = [1, 2].map((x) => ({ n: 1, x }));
+    await kv.put("k", before);
+    await view.update("k", (old) => structuredClone(old));
+    await expect(view.update("k", (old) => structuredClone(old ?? []).slice(1))).rejects.toThrow(
+      "elements of",
+    );
+    expect(await raw("k")).toEqual(before);
   });
 
-  it("is rejected if the schema has replaced a member of an enum", async () => {
-    const view = kv.at("", json(z.object({ role: z.enum(["user"]).catch("user"), n: z.number() }).array()));
-    await kv.put("k", [{ role: "owner", n: 1 }]);
-    await expect(view.update("k", () => [{ role: "user" as const, n: 2 }])).rejects.toThrow("elements of");
+  it("is recognized after encode has rebuilt it", async () => {
+    const Price = z.codec(z.int(), z.number(), { decode: (n) => n / 100, encode: (n) => n * 100 });
+    const Lines = z.object({ sku: z.string(), price: Price }).array();
+    const linesOf = (price: number) => ["a", "b"].map((sku) => ({ sku, price, x: sku }));
+    await kv.put("k", linesOf(100));
+    const view = kv.at("", json(Lines, { encode: (lines) => z.encode(Lines, lines) }));
+    await view.update("k", (old) => (old ?? []).map((line) => ({ ...line, price: 2 })).reverse());
+    expect(await raw("k")).toEqual(linesOf(200).reverse());
   });
 
   it("is recognized by its id, also in a frozen or nested array", async () => {
@@ -262,18 +244,9 @@ describe("R98: a schema that changes its input", () => {
     return raw("k");
   }
 
-  it("keeps a member that it has replaced with a fallback, unless the caller changes it", async () => {
-    const Role = z.enum(["user", "admin"]).catch("user");
-    const codec = json(z.object({ role: Role, roles: z.array(Role), n: z.number().default(0) }));
-    const before = { role: "owner", roles: ["owner", "admin"] };
-    expect(await updated(codec, before, (old) => ({ ...old, roles: old.roles.reverse() }))).toEqual({
-      role: "owner",
-      roles: ["admin", "owner"],
-      n: 0,
-    });
-    expect(await updated(codec, before, (old) => ({ ...old, role: "admin" as const }))).toMatchObject({
-      role: "admin",
-    });
+  it("stores the fallback of a member that it has replaced", async () => {
+    const codec = json(z.object({ role: z.enum(["user", "admin"]).catch("user") }));
+    expect(await updated(codec, { role: "owner", x: 1 }, (old) => old)).toEqual({ role: "user", x: 1 });
   });
 
   it("rejects a change that a stored field would undo, until the caller deletes that", async () => {
@@ -293,19 +266,31 @@ describe("R98: a schema that changes its input", () => {
     expect(await updated(codec, { n: 1, isAdmin: false }, () => body)).toEqual({ n: 2, isAdmin: false });
   });
 
-  it("rejects a change of an array that it sorts only if the elements hide data", async () => {
-    const sorted = z.array(z.object({ n: z.number() })).transform((list) => list.sort((a, b) => a.n - b.n));
-    const before = [2, 1].map((n) => ({ n, x: n }));
-    expect(await updated(json(sorted), before, (old) => old)).toEqual(before);
-    await expect(updated(json(sorted), before, (old) => old.slice(1))).rejects.toMatchObject(refusal("sort"));
-    expect(await updated(json(sorted), [{ n: 2 }, { n: 1 }], (old) => old.slice(1))).toEqual([{ n: 2 }]);
+  it("keeps the fields of the elements that it filters and normalizes", async () => {
+    const Visit = z.object({ page: z.string().toLowerCase(), n: z.number() });
+    const codec = json(z.array(Visit).transform((visits) => visits.slice(-3)));
+    const visitsOf = (page: string, ...ns: number[]) => ns.map((n) => ({ page, n, x: n }));
+    const after = await updated(codec, visitsOf("A", 1, 2, 3, 4), (old) => [...old, { page: "B", n: 5 }]);
+    expect(after).toEqual([...visitsOf("a", 3, 4), { page: "b", n: 5 }]);
+  });
+
+  it("rejects an array that it filters only if equal elements hide fields", async () => {
+    const codec = json(z.array(z.object({ n: z.number() })).transform((all) => all.slice(-2)));
+    const add = (before: Json) => updated(codec, before, (old) => [...old, { n: 1 }]);
+    const one = { n: 1 };
+    expect(await add([one, one, one])).toEqual([one, one]);
+    for (const xs of [
+      [1, 2],
+      [1, 2, 3],
+    ])
+      await expect(add(xs.map((x) => ({ n: 1, x })))).rejects.toMatchObject(refusal("tells them apart"));
   });
 
   it.each<[string, (n: number) => object]>([
     ["a date", (n) => ({ at: new Date(n).toISOString() })],
     ["a nested field", (n) => ({ rank: { n } })],
     ["a field beside a changed one", (n) => ({ n, name: `N${n}` })],
-  ])("notices that it has sorted an array by %s", async (_, fieldsOf) => {
+  ])("keeps the fields of elements that it sorts by %s", async (_, fieldsOf) => {
     const Item = z.object({
       done: z.boolean(),
       at: z.coerce.date().optional(),
@@ -316,7 +301,11 @@ describe("R98: a schema that changes its input", () => {
     const orderOf = ({ at, rank, n }: z.infer<typeof Item>): number => Number(at ?? rank?.n ?? n);
     const codec = json(z.array(Item).transform((list) => list.sort((a, b) => orderOf(a) - orderOf(b))));
     const before = [2, 1].map((n) => ({ done: false, ...fieldsOf(n), x: n }));
-    await expect(updated(codec, before, (old) => old.slice(0, 1))).rejects.toMatchObject(refusal("sort"));
+    const after = await updated(codec, before, (old) =>
+      old.map((item) => ({ ...item, done: true })).reverse(),
+    );
+    expect(after).toMatchObject([1, 2].map((x) => ({ done: true, x })));
+    expect(await updated(codec, before, (old) => old.slice(1))).toMatchObject([{ x: 2 }]);
   });
 
   it("does not take its constant fallback for one value that has moved between keys", async () => {
@@ -326,10 +315,11 @@ describe("R98: a schema that changes its input", () => {
     await kv.putMany([...before, { n: 3 }].map((value) => [`k/${value.n}`, value] as const));
     await kv.transaction(async (tx) => {
       const keys = tx.at("k/", codec);
-      for (const { key, value } of await keys.scan({})) keys.put(key, { ...value, n: 0 });
+      const entries = await keys.scan({});
+      await Promise.all(entries.map(({ key }) => keys.update(key, (old) => old && { ...old, n: 0 })));
     });
-    const after = [...before, {}].map((value) => ({ ...value, n: 0 }));
-    expect([await Promise.all(["k/1", "k/2", "k/3"].map((key) => raw(key))), warnings]).toEqual([after, []]);
+    const after = [{ x1: 1 }, { x2: 2 }, {}].map((x) => ({ n: 0, tags: [], look: { c: "", ...x } }));
+    expect(await Promise.all(["k/1", "k/2", "k/3"].map((key) => raw(key)))).toEqual(after);
   });
 
   it("keeps the fields through a change of variant, unless the new one reads them", async () => {
@@ -352,21 +342,9 @@ describe("R98: a schema that changes its input", () => {
     expect(await updated(codec, before, () => ({ owner }))).toEqual({ owner });
   });
 
-  it("rejects a value with more unknown fields than it tries one by one", async () => {
-    const codec = json(
-      z.preprocess((old: object) => ({ ...old, has: "x" in old }), z.object({ has: z.boolean() })),
-    );
-    const fields = Object.fromEntries(Array.from({ length: 70 }, (_, i) => [`f${i}`, i]));
-    const write = updated(codec, { x: 1, ...fields }, () => ({ has: false }));
-    await expect(write).rejects.toMatchObject(refusal("more than 64"));
-  });
-
-  it("rejects a write that drops the members that it has filtered from an array", async () => {
-    const codec = json(z.array(z.string()).transform((roles) => roles.filter((role) => role !== "owner")));
-    expect([await updated(codec, ["owner", "a"], (old) => old), warnings]).toEqual([["owner", "a"], []]);
-    await expect(updated(codec, ["owner", "a"], (old) => [...old, "b"])).rejects.toMatchObject(
-      refusal("filter"),
-    );
+  it("stores later writes of an array that it filters", async () => {
+    const codec = json(z.array(z.string()).transform((tags) => tags.filter(Boolean)));
+    expect(await updated(codec, ["", "a"], (old) => [...old, "", "b"])).toEqual(["a", "b"]);
   });
 
   it("keeps fields with the names of Object's own properties", async () => {
@@ -391,7 +369,8 @@ describe("R98: JSON that JavaScript cannot represent", () => {
     expect(await updated(`{"n":1,${rest}`)).toBe(`{"n":2,${rest}`);
     await kv.transaction(async (tx) => {
       const counters = tx.at("", json(Counter));
-      counters.put("copy", (await counters.get("k"))?.value ?? { n: 0 });
+      const source = await counters.get("k");
+      await counters.update("copy", () => source?.value ?? null);
     });
     expect([await textAt("copy"), warnings]).toEqual([`{"n":2,${rest}`, []]);
   });
@@ -427,10 +406,10 @@ describe("R98: JSON that JavaScript cannot represent", () => {
   const deep = `${'{"a":'.repeat(20_000)}1${"}".repeat(20_000)}`;
 
   it.each([
-    ["an infinite number", "1e999"],
-    ["a very deep value", deep],
-  ])("rejects a write that would drop %s", async (_, x) => {
-    await expect(updated(`{"n":1,"x":${x},"y":1}`)).rejects.toMatchObject(refusal('"x"'));
+    ["an infinite number", "1e999", '"x"'],
+    ["a very deep value", deep, "cannot be represented"],
+  ])("rejects a write that would drop %s", async (_, x, message) => {
+    await expect(updated(`{"n":1,"x":${x},"y":1}`)).rejects.toMatchObject(refusal(message));
   });
 
   it("is read in a transaction if the schema passes it through", async () => {
@@ -441,52 +420,76 @@ describe("R98: JSON that JavaScript cannot represent", () => {
 });
 
 describe("R98: in a transaction", () => {
-  it("a put after a delete keeps the fields only for a copy of the value read", async () => {
-    const orders = kv.collection("orders", { codec: zod });
-    const recreate = (change: Change) =>
-      kv.transaction(async (tx) => {
-        const { value } = (await orders.in(tx).get("a")) ?? expect.unreachable();
-        await orders.in(tx).delete("a");
-        await orders.in(tx).put("a", change(value));
-        return value;
-      });
-    const read = await recreate((old) => ({ ...old, note: "m" }));
-    expect([await raw(), warnings]).toEqual([{ ...stored, note: "m" }, []]);
-    expect(Object.getOwnPropertySymbols(read)).toEqual([]);
-    const fresh = { address: { street: "t" }, lines: [] };
-    await recreate(() => fresh);
-    expect(await raw()).toEqual(fresh);
+  const read = async (tx: Tx): Promise<Order> =>
+    ((await tx.at(prefix, zod).get("a")) ?? expect.unreachable()).value;
+  const afterRead = (use: (tx: Tx, order: Order) => unknown) =>
+    kv.transaction(async (tx) => void (await use(tx, await read(tx))));
+  const orders = () => kv.collection("orders", { codec: zod });
+
+  it.each<[string, (tx: Tx, order: Order) => unknown]>([
+    ["through the schema", (tx, order) => tx.at(prefix, zod).put("a", order)],
+    ["through another schema", (tx, order) => tx.at(prefix, valibot).put("a", order)],
+    ["without a schema", (tx, order) => tx.put(`${prefix}a`, order)],
+    ["of a text", (tx) => tx.put(`${prefix}a`, "text")],
+    ["of a collection", (tx, order) => orders().in(tx).put("a", order)],
+  ])("a put %s is rejected if it would drop what the read has hidden", async (_, put) => {
+    await expect(afterRead(put)).rejects.toMatchObject(refusal('"city"'));
+    await expect(afterRead(put)).rejects.toThrow(/update.*delete.*unknownFields/);
+    expect(await raw()).toEqual(stored);
   });
 
-  it("a value takes its fields along within its view, and not to another", async () => {
+  it.each<[string, (tx: Tx, order: Order) => unknown]>([
+    [
+      "after a delete",
+      async (tx, order) => {
+        await orders().in(tx).delete("a");
+        await orders().in(tx).put("a", order);
+      },
+    ],
+    ["with drop", (tx, order) => tx.at(prefix, json(Order, { unknownFields: "drop" })).put("a", order)],
+    [
+      "after its own read without the schema",
+      async (tx, order) => {
+        await tx.get(`${prefix}a`);
+        tx.put(`${prefix}a`, order);
+      },
+    ],
+  ])("a put replaces the value %s", async (_, put) => {
+    await afterRead(put);
+    expect(await raw()).toEqual((await orders().get("a"))?.value);
+  });
+
+  it("a put that has all hidden fields is stored", async () => {
+    await afterRead((tx) => tx.put(`${prefix}a`, { ...stored, city: "Paris" }));
+    expect(await raw()).toEqual({ ...stored, city: "Paris" });
+  });
+
+  it("an update moves a value's fields within its view, and a put copies none", async () => {
     const other = { address: { street: "t" }, lines: [], tier: 1 };
     await kv.put(`${prefix}b`, other);
     await kv.transaction(async (tx) => {
       const orders = tx.at(prefix, zod);
       const [a, b] = await orders.getMany(["a", "b"]);
       if (!a || !b) throw new Error("absent");
-      orders.put("a", b.value);
-      orders.put("b", a.value);
-      tx.at("public/", zod).put("b", b.value);
+      await orders.update("a", () => b.value);
+      await orders.update("b", () => a.value);
+      await tx.at("public/", zod).update("b", () => b.value);
+      orders.put("copy", b.value);
     });
     expect([await raw(), await raw(`${prefix}b`)]).toEqual([other, stored]);
-    expect(await raw("public/b")).not.toHaveProperty("tier");
+    for (const key of ["public/b", `${prefix}copy`]) expect(await raw(key)).not.toHaveProperty("tier");
   });
 
-  it("a move to another view, and a write without the codec, are rejected", async () => {
-    const write = (use: (tx: Tx, order: Order) => void) =>
-      kv.transaction(async (tx) =>
-        use(tx, ((await tx.at(prefix, zod).get("a")) ?? expect.unreachable()).value),
-      );
-    const move = write((tx, order) => {
-      tx.at("archive/", zod).put("a", order);
+  it.each<[string, (tx: Tx, order: Order) => unknown]>([
+    ["a put", (tx, order) => tx.at(prefix, zod).put("b", { ...order })],
+    ["an update in another view", (tx, order) => tx.at("archive/", zod).update("a", () => order)],
+  ])("a move by %s is rejected", async (_, write) => {
+    const move = afterRead(async (tx, order) => {
+      await write(tx, order);
       tx.delete(`${prefix}a`);
     });
-    await expect(move).rejects.toMatchObject(refusal("another view"));
-    await expect(write((tx, order) => tx.put(`${prefix}a`, order))).rejects.toMatchObject(
-      refusal("that codec"),
-    );
-    expect([await raw(), await raw("archive/a")]).toEqual([stored, undefined]);
+    await expect(move).rejects.toMatchObject(refusal("the move"));
+    expect([await raw(), await kv.count({})]).toEqual([stored, 1]);
   });
 
   it("repeated reads and writes keep the fields, and a value that is created again has none", async () => {
@@ -496,7 +499,7 @@ describe("R98: in a transaction", () => {
       const first = await orders.get("a");
       await orders.update("a", (old) => old && { ...old, note: "m" });
       await tx.at(prefix, json(z.looseObject({}))).get("a");
-      if (first) orders.put("a", { ...first.value, lines: [...first.value.lines, chair] });
+      if (first) await orders.update("a", () => ({ ...first.value, lines: [...first.value.lines, chair] }));
     });
     expect([await raw(), warnings]).toEqual([{ ...stored, lines: [lamp, desk, chair] }, []]);
     await kv.transaction(async (tx) => {
@@ -532,20 +535,13 @@ it("R98: a put with ifRevision is refused, repeated and replaces an invalid valu
 describe("R98: a put with ifRevision", () => {
   const seen = { address: { street: "t" }, lines: [] };
 
-  it("is recognized as a repeat after another release has added a field", async () => {
-    const { revision } = await kv.put(`${prefix}a`, seen);
-    const options = { ifRevision: revision, idempotencyKey: "added", action: "edit" };
-    const done = await kv.at(prefix, zod).put("a", seen, options);
-    await kv.put(`${prefix}a`, stored);
-    expect([await kv.at(prefix, zod).put("a", seen, options), warnings]).toEqual([done, []]);
-  });
-
-  it("has an unknown outcome if it is repeated after a field that it kept has changed", async () => {
+  it("is not applied again after the unknown fields have changed", async () => {
     const { revision } = await kv.put(`${prefix}a`, stored);
     const put = () => kv.at(prefix, zod).put("a", seen, { ifRevision: revision, idempotencyKey: "changed" });
     await put();
     await kv.put(`${prefix}a`, { ...stored, city: "Paris" });
-    await expect(put()).rejects.toMatchObject({ code: "idempotency_conflict", outcome: "unknown" });
+    await expect(put()).rejects.toMatchObject({ code: "idempotency_conflict" });
+    expect(await raw()).toEqual({ ...stored, city: "Paris" });
   });
 
   it("replaces a value for which the schema throws", async () => {
@@ -580,64 +576,19 @@ it("R67: an update whose conflict was not received can be repeated with its idem
   expect(await raw()).toEqual({ ...stored, note: "m" });
 });
 
-describe("R98: a put without a condition", () => {
-  const seen: z.output<typeof Order> = { address: { street: "t" }, lines: [] };
-
-  it("replaces a value that the process has not read", async () => {
-    await kv.at(prefix, json(Order.extend({}))).put("a", seen);
-    expect(await raw()).toEqual(seen);
-  });
-
-  it("keeps the present unknown fields, and none of a deleted value", async () => {
-    const orders = kv.at(prefix, json(Order.extend({})));
-    await orders.get("a");
-    await kv.put(`${prefix}a`, { ...seen, city: "Paris" });
-    await orders.put("a", seen);
-    expect(await raw()).toEqual({ ...seen, city: "Paris" });
-    await Promise.all([orders.delete("a"), orders.put("a", seen)]);
-    expect(await raw()).toEqual(seen);
-  });
-
-  it.each<[string, (codec: Codec<Order>) => Promise<unknown>]>([
-    ["its history", (codec) => kv.at(prefix, codec).history("h").toArray()],
-    [
-      "its name in another keyspace",
-      async (codec) => {
-        await kv.admin.createKeyspace({ name: "other" });
-        await kv.keyspace("other").put(`${prefix}h`, seen);
-        await kv.keyspace("other").at(prefix, codec).get("h");
-      },
-    ],
-  ])("keeps them after a read of %s has hidden nothing", async (_, read) => {
-    const codec = json(Order.extend({}));
-    await kv.put(`${prefix}h`, seen);
-    await kv.put(`${prefix}h`, { ...seen, city: "Paris" });
-    await kv.at(prefix, codec).get("h");
-    await read(codec);
-    await kv.at(prefix, codec).put("h", seen);
-    expect(await raw(`${prefix}h`)).toEqual({ ...seen, city: "Paris" });
-  });
-
-  it("keeps them after more reads than the client remembers", async () => {
-    const codec = json(Order.extend({}));
-    await kv.at(prefix, codec).get("a");
-    await kv.putMany(Array.from({ length: 10_000 }, (_, i) => [`other/${i}`, { ...seen, x: i }] as const));
-    await kv.at("other/", codec).scan({}).toArray();
-    await kv.at(prefix, codec).put("a", seen);
-    expect(await raw()).toMatchObject({ city: "London" });
-  });
-
-  it("is rejected as an operation, which cannot read its key", async () => {
-    const codec = json(Order.extend({}));
-    await kv.at(prefix, codec).get("a");
-    const requests = [
-      () => kv.txn({ then: [op.put(`${prefix}a`, seen, { codec })] }),
-      () => kv.at(prefix, codec).batch([op.put("a", seen)]),
-    ];
-    for (const request of requests) await expect(request()).rejects.toMatchObject(refusal("transaction"));
-    await kv.txn({ then: [op.put(`${prefix}b`, seen, { codec })] });
-    expect([await raw(), await raw(`${prefix}b`)]).toEqual([stored, seen]);
-  });
+it.each<[string, (order: Order) => Promise<unknown>]>([
+  ["put", (order) => kv.at(prefix, zod).put("a", order)],
+  ["putMany", (order) => kv.at(prefix, zod).putMany([["a", order]])],
+  ["batch", (order) => kv.at(prefix, zod).batch([op.put("a", order)])],
+  ["txn", (order) => kv.txn({ then: [op.put(`${prefix}a`, order, { codec: zod })] })],
+  ["tx.put", (order) => kv.transaction((tx) => tx.at(prefix, zod).put("a", order))],
+  ["a collection's put", (order) => kv.collection("orders", { codec: zod }).put("a", order)],
+])("R98: %s replaces the value, whatever the process has read", async (_, put) => {
+  const fresh = { address: { street: "t" }, lines: [] };
+  await kv.at(prefix, zod).scan({}).toArray();
+  await kv.at(prefix, zod).update("a", (old) => old);
+  await put(fresh);
+  expect(await raw()).toEqual(fresh);
 });
 
 it('unknownFields: "drop" writes only what the schema returns', async () => {
@@ -654,6 +605,14 @@ describe("upgrade", () => {
     const codec = json(Next, { upgrade: ({ note, ...rest }) => ({ remark: note, ...rest }) });
     await kv.at(prefix, codec).update("a", (old) => old);
     expect(await raw()).toEqual({ ...stored, note: undefined, remark: "n" });
+  });
+
+  it("rejects a write whose value it would change in each read", async () => {
+    const view = kv.at(
+      "",
+      json(z.object({ n: z.number() }), { upgrade: ({ n }) => ({ n: Number(n) * 100 }) }),
+    );
+    await expect(view.put("k", { n: 1 })).rejects.toMatchObject(refusal("upgrade"));
   });
 
   it("does not make an old value valid to write, and its exception names the key", async () => {

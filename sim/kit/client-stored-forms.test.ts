@@ -4,7 +4,7 @@ import * as fc from "fast-check";
 import * as v from "valibot";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import * as z from "zod";
-import { type Codec, counter, json, Kvorum, op, type StandardSchemaV1, text } from "#client";
+import { bytes, type Codec, counter, json, Kvorum, op, type StandardSchemaV1, text } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 import type { Cluster } from "./test-cluster.ts";
 
@@ -30,98 +30,28 @@ const escaped = (title: string) => title.replaceAll("&", "&amp;");
 let drawn = 0;
 const nextId = () => `id-${++drawn}`;
 
-describe.each(["keep", "drop"] as const)("R98: with unknownFields: %s", (unknownFields) => {
-  const title = z.string().transform(escaped);
-  const Post = z.object({
-    title,
-    likes: z.number(),
-    notes: z.array(z.object({ by: z.string().default("A&B").transform(escaped) })),
-  });
-  const codec = json(Post, { unknownFields });
-  const post = { title: "R&D", likes: 0, notes: [{}, { by: "&" }] };
-  const liked = (old: z.infer<typeof Post> | null) => old && { ...old, likes: old.likes + 1 };
-
-  it.each<[string, () => Promise<unknown>]>([
-    ["update", () => kv.at("p!records/", codec).update("k", liked)],
-    ["a transaction", () => kv.transaction((tx) => tx.at("p!records/", codec).update("k", liked))],
-    ["a collection", () => kv.collection("p", { codec }).update("k", liked)],
-    [
-      "a put with ifRevision",
-      async () => {
-        const { value, revision } = (await kv.at("p!records/", codec).get("k"))!;
-        await kv.at("p!records/", codec).put("k", liked(value)!, { ifRevision: revision });
-      },
-    ],
-  ])("%s transforms no untouched field again", async (_, like) => {
-    await kv.put("p!records/k", post);
-    for (let i = 0; i < 3; i++) await like();
-    expect([await raw("p!records/k"), warnings]).toEqual([{ ...post, likes: 3 }, []]);
-  });
-
-  async function updated<T>(schema: z.ZodType<T>, before: unknown, change: (old: T) => T) {
-    await kv.put("k", before as never);
-    await kv.at("", json(schema, { unknownFields })).update("k", (old) => change(old as T));
-    return raw();
-  }
-
-  it("a copy of an element keeps the stored form of its untouched fields", async () => {
-    const items = z.object({ title, likes: z.number() }).array();
-    const after = await updated(items, [{ title: "R&D", likes: 0 }], (old) =>
-      old.map((item) => ({ ...item, likes: 1 })),
-    );
-    expect(after).toEqual([{ title: "R&D", likes: 1 }]);
-  });
-
-  it("an array that the schema converts and sorts loses no element", async () => {
-    const sorted = (element: z.ZodType<string>) => element.array().transform((list) => list.toSorted());
-    await updated(sorted(z.string().toLowerCase()), ["Zod", "Api"], (old) => [...old, "js"]);
-    expect(((await raw()) as string[]).map((tag) => tag.toLowerCase()).sort()).toEqual(["api", "js", "zod"]);
-    expect(await updated(sorted(z.string().toLowerCase()), ["Zod", "Api"], (old) => old.slice(1))).toEqual([
-      "zod",
-    ]);
-    await expect(updated(sorted(title), ["z&", "a&"], (old) => old.slice(1))).rejects.toThrow("{ encode }");
-  });
-
-  it("a field that the schema computes is not stored, and one that it renames is kept", async () => {
-    const stored = { coded: btoa("secret"), nick_name: "ada", likes: 0 };
-    const schema = z
-      .object({ coded: z.string(), nick_name: z.string().optional(), likes: z.number() })
-      .transform(({ nick_name, ...rest }) => ({ ...rest, plain: atob(rest.coded), nickName: nick_name }));
-    expect(await updated(schema, stored, (old) => ({ ...old, likes: 1 }))).toEqual({ ...stored, likes: 1 });
-    expect(warnings).toEqual([]);
-  });
-
-  it("a random default for null is stored", async () => {
-    const view = kv.at("", json(v.object({ id: v.nullish(v.string(), nextId) }), { unknownFields }));
-    await view.put("k", { id: null } as never);
-    expect([await raw(), warnings]).toEqual([{ id: expect.any(String) }, []]);
-  });
-
-  it("a write stores the defaults, so that all reads agree", async () => {
-    const users = kv.at("", json(z.object({ id: z.string().default(nextId) }).array(), { unknownFields }));
-    await users.put("k", [{}] as never);
-    expect([await raw(), warnings]).toEqual([(await users.get("k"))?.value, []]);
-  });
-});
+const needsInverse = {
+  code: "invalid_value",
+  outcome: "not_applied",
+  message: expect.stringContaining("{ encode }"),
+};
 
 describe("R98: a default under the caller's idempotency key", () => {
   const writes: [string, (codec: Codec<unknown>, idempotencyKey: string) => Promise<unknown>][] = [
     ["put", (codec, idempotencyKey) => kv.at("", codec).put("k", {}, { idempotencyKey })],
-    [
-      "a put with ifRevision",
-      (codec, idempotencyKey) => kv.at("", codec).put("k", {}, { idempotencyKey, ifRevision: 1 }),
-    ],
     ["batch", (codec, idempotencyKey) => kv.batch([op.put("k", {}, { codec })], { idempotencyKey })],
     ["txn", (codec, idempotencyKey) => kv.txn({ then: [op.put("k", {}, { codec })] }, { idempotencyKey })],
   ];
 
-  it.each(writes)("is rejected by %s if it is generated", async (_, write) => {
-    const nowMs = Math.floor((cluster as Cluster).clientSeams().seams?.wallMs?.() ?? expect.unreachable());
-    for (const id of [nextId, () => nowMs, () => Math.floor(nowMs / 1_000), () => new Date(nowMs)])
-      await expect(write(json(z.object({ id: z.unknown().default(id) })), "once")).rejects.toThrow(
-        "generated",
-      );
-    expect(await raw()).toBeUndefined();
+  it.each(writes)("is stored once by %s if it is generated", async (name, write) => {
+    const codec = json(z.object({ id: z.string().default(nextId) }));
+    await write(codec, name);
+    const first = await kv.get("k");
+    // A batch may report the conflict as the result of its operation.
+    const [repeat] = [await write(codec, name).catch((error: unknown) => error)].flat();
+    expect(repeat).toMatchObject({ code: "idempotency_conflict" });
+    expect(first?.value).toEqual({ id: expect.any(String) });
+    expect({ ...(await kv.at("", codec).get("k")) }).toEqual({ ...first });
   });
 
   it("is stored if it is constant", async () => {
@@ -136,59 +66,54 @@ describe("R98: a default under the caller's idempotency key", () => {
   });
 });
 
-it("R98: a schema that reads the clock writes although it ticks between validations", async () => {
-  let nowMs = 1_800_000_000_000;
-  const now = () => (nowMs += 1_000);
-  const named = z.object({ name: z.string() });
-  const schemas: StandardSchemaV1[] = [
-    named.transform((user) => ({ ...user, at: now() })),
-    named.extend({ at: z.number() }).transform((user) => ({ ...user, at: now() / 1_000 })),
-    named.extend({ at: z.iso.datetime().catch(() => new Date(now()).toISOString()) }),
-    named.extend({ seen: z.coerce.date().catch(() => new Date(now())) }),
-    v.object({ name: v.string(), seen: v.fallback(v.number(), now) }),
-  ];
-  for (const schema of schemas) {
-    const view = kv.at("", json(schema));
-    await kv.delete("k");
-    await view.put("k", { name: "a", at: 1, seen: "never", password: "secret" });
-    await view.put("k", (await view.get("k"))?.value);
-    await view.update("k", (old) => ({ ...(old as object), name: "b" }));
-    expect(await raw()).toMatchObject({ name: "b" });
-    expect(await raw()).not.toHaveProperty("password");
-  }
-});
-
 describe("R98: a schema that changes its own output", () => {
   const Item = z.object({ price: z.number().transform((cents) => cents / 100), likes: z.number() });
-  const needsInverse = {
-    code: "invalid_value",
-    outcome: "not_applied",
-    message: expect.stringContaining("{ encode }"),
-  };
 
-  it("writes no changed field without an inverse, and keeps an untouched one", async () => {
+  it("reads what is stored, and writes nothing without an inverse", async () => {
     const items = kv.at("", json(Item));
     await kv.put("k", { price: 2000, likes: 0 });
-    const { value } = (await items.get("k")) ?? expect.unreachable();
+    const { value, revision } = (await items.get("k")) ?? expect.unreachable();
+    expect(value).toEqual({ price: 20, likes: 0 });
     const writes = [
-      () => items.put("copy", value),
-      () => items.put("k", { ...value, price: 21 }),
-      () => items.update("k", () => ({ ...value, price: 21 })),
+      () => items.put("k", value),
+      () => items.put("k", value, { ifRevision: revision }),
+      () => items.putMany([["k", value]]),
+      () => items.batch([op.put("k", value)]),
+      () => items.txn({ then: [op.put("k", value)] }),
+      () => items.update("k", () => ({ ...value, likes: 1 })),
+      () => kv.collection("c", { codec: json(Item) }).put("k", value),
       () => kv.queue("q", json(Item)).add(value),
     ];
     for (const write of writes) await expect(write()).rejects.toMatchObject(needsInverse);
-    await items.put("k", { ...value, likes: 1 });
-    expect([await raw(), await raw("copy")]).toEqual([{ price: 2000, likes: 1 }, undefined]);
+    expect(await raw()).toEqual({ price: 2000, likes: 0 });
   });
 
-  it("is noticed if it rounds, or ignores the field that it returns", async () => {
-    await kv.put("k", 60_000);
-    const seconds = kv.at("", json(z.number().transform((ms) => Math.floor(ms / 1_000))));
-    await expect(seconds.update("k", () => 61)).rejects.toMatchObject(needsInverse);
-    const renamed = z
-      .object({ nick_name: z.string().optional() })
-      .transform((row) => ({ nickName: row.nick_name }));
-    await expect(kv.at("", json(renamed)).put("new", { nickName: "a" })).rejects.toMatchObject(needsInverse);
+  it.each<[string, z.ZodType, unknown]>([
+    ["rounds", z.number().transform((ms) => Math.floor(ms / 1_000)), 60_000],
+    [
+      "renames",
+      z.object({ nick_name: z.string().optional() }).transform((row) => ({ nickName: row.nick_name })),
+      { nick_name: "a" },
+    ],
+  ])(
+    "is noticed in the value read if it %s, although its next output is stable",
+    async (_, schema, stored) => {
+      const codec = json(schema);
+      await kv.put("k", stored as never);
+      const copy = kv.transaction(async (tx) =>
+        tx.at("", codec).put("k", (await tx.at("", codec).get("k"))?.value),
+      );
+      await expect(copy).rejects.toMatchObject(needsInverse);
+      await expect(kv.at("", codec).update("k", (old) => old)).rejects.toMatchObject(needsInverse);
+      expect(await raw()).toEqual(stored);
+    },
+  );
+
+  it.each<[string, z.ZodType]>([
+    ["randomness", z.object({}).transform(() => ({ id: nextId() }))],
+    ["a date that is read as text", z.object({ at: z.unknown().default(new Date(0)) })],
+  ])("is rejected for %s", async (_, schema) => {
+    await expect(kv.at("", json(schema)).put("k", {})).rejects.toMatchObject(needsInverse);
   });
 
   it("stores what encode returns, with the unknown fields", async () => {
@@ -209,18 +134,37 @@ describe("R98: a schema that changes its own output", () => {
     await rows.put("k", { price: 20, nickName: "a", at: new Date(5), password: "secret" } as never);
     expect(await raw()).toEqual({ cents: 2000, nick_name: "a", at: 5 });
     await kv.put("k", { cents: 2000, nick_name: "a", at: 5, city: "c" });
-    const { nickName, at } = ((await rows.get("k")) ?? expect.unreachable()).value;
-    await rows.put("k", { nickName, at, price: 21 });
+    await rows.update("k", (old) => old && { nickName: old.nickName, at: old.at, price: 21 });
     await rows.update("k", (old) => old && { ...old, price: old.price + 1, nickName: undefined });
     expect(await raw()).toEqual({ cents: 2200, at: 5, city: "c" });
     const wrong = kv.at("", json(Item, { encode: (item) => item }));
-    await expect(wrong.put("new", { price: 20, likes: 0 })).rejects.toThrow("not the inverse");
+    await expect(wrong.put("new", { price: 20, likes: 0 })).rejects.toThrow("exact inverse");
+  });
+});
+
+describe("R98: a schema that masks a field", () => {
+  const codec = json(z.object({ card: z.string().transform((card) => `*${card.slice(-4)}`) }));
+  const masked = { card: "*1234" };
+
+  it("lets an update return and store the masked form of an earlier value", async () => {
+    await kv.put("k", { card: "4111111111111234" });
+    const view = kv.at("", codec);
+    await view.update("k", (old) => old);
+    expect(await raw()).toEqual(masked);
+    expect((await view.update("k", () => ({ card: "5500000000001234" })))?.value).toEqual(masked);
   });
 
-  it("needs no inverse if it only normalizes", async () => {
-    const mails = kv.at("", json(z.object({ mail: z.string().trim().toLowerCase() })));
-    await mails.put("k", { mail: " A@b " });
-    expect((await mails.get("k"))?.value).toEqual({ mail: "a@b" });
+  it("leaves the raw form in no record, index or job", async () => {
+    const value = { card: "4111111111111234" };
+    const cards = kv.collection("cards", {
+      codec,
+      indexes: { card: { by: ({ card }) => card, unique: true } },
+    });
+    await cards.put("a", value);
+    await kv.queue("q", codec).add(value);
+    expect((await cards.index("card").get(masked.card))?.value).toEqual(masked);
+    const all = await kv.at("", bytes).scan({}).toArray();
+    expect(all.map(({ key, value }) => key + Buffer.from(value)).join()).not.toContain("41111111");
   });
 });
 
@@ -254,33 +198,6 @@ describe("R98: a field that the schema strips from a value to write", () => {
       id: expect.any(String),
       friends: [{ name: "b" }],
     });
-  });
-
-  it("is dropped from a sorted array, but not if the schema declares it", async () => {
-    const sorted = z
-      .object({ n: z.number() })
-      .array()
-      .transform((list) => list.sort((a, b) => a.n - b.n));
-    const renamed = z.object({ old: z.string() }).transform(({ old }) => ({ title: old }));
-    const random = z.object({ n: z.number().transform(nextId) });
-    const put = async (schema: StandardSchemaV1, value: unknown) => {
-      await kv.at("", json(schema)).put("k", value);
-      return raw();
-    };
-    expect(await put(sorted, [{ n: 2, x: 1 }, { n: 1 }])).toEqual([{ n: 2 }, { n: 1 }]);
-    expect(await put(renamed, { old: "a", x: 1 })).toEqual({ old: "a" });
-    const nested = z
-      .object({ info: z.object({ name: z.string() }), nick: z.string().optional() })
-      .transform(({ info, nick }) => ({ name: info.name, alias: nick }));
-    expect(await put(nested, { info: { name: "a", x: 1 }, nick: "b" })).toEqual({
-      info: { name: "a" },
-      nick: "b",
-    });
-    await expect(put(random, { n: 1, x: 1 })).rejects.toThrow("another value for each read");
-    const hiding = z.object({ hash: z.string().optional() }).transform(() => ({}));
-    expect(await put(hiding, { hash: "h", x: 1 })).toEqual({ hash: "h" });
-    const map = z.record(z.string(), z.unknown()).transform((all) => new Map(Object.entries(all)));
-    expect(await put(map, { a: 1 })).toEqual({ a: 1 });
   });
 });
 
@@ -362,21 +279,34 @@ function shapes(depth: number): fc.Arbitrary<Shape> {
   );
 }
 
-it("R98: two reads are equal, and an update that changes nothing stores the same value", async () => {
+const isWritten = (write: Promise<unknown>) =>
+  write.then(
+    () => true,
+    (error) => {
+      expect(error).toMatchObject(needsInverse);
+      return false;
+    },
+  );
+
+it("R98: an update that changes nothing is rejected, or keeps the value and each unknown field", async () => {
   const cases = shapes(3).chain(([zod, valibot, inputs]) =>
     fc.tuple(fc.constantFrom<StandardSchemaV1>(zod, valibot), inputs),
   );
+  const unknownIn = (value: unknown) =>
+    JSON.stringify(value)
+      .match(/"unknown":"[^"]*"/g)
+      ?.sort();
   await fc.assert(
-    fc.property(cases, fc.constantFrom("keep", "drop"), async ([schema, input], unknownFields) => {
-      const view = kv.at("", json(schema, { unknownFields }));
+    fc.property(cases, async ([schema, input]) => {
+      const view = kv.at("", json(schema));
       await kv.put("k", JSON.parse(JSON.stringify(input)));
-      // The first update stores the defaults, and with "drop" the output for each replaced field.
-      await view.update("k", (old) => old);
-      const before = await raw();
-      const read = (await view.get("k"))?.value;
-      expect((await view.get("k"))?.value).toEqual(read);
-      await view.update("k", (old) => old);
-      expect([await raw(), (await view.get("k"))?.value]).toEqual([before, read]);
+      let read: unknown;
+      const update = view.update("k", (old) => {
+        read = old;
+        return old;
+      });
+      if (await isWritten(update)) expect((await view.get("k"))?.value).toEqual(read);
+      expect(unknownIn(await raw())).toEqual(unknownIn(input));
     }),
     { numRuns: 400 },
   );
@@ -386,14 +316,6 @@ it("R98: a put is rejected, or a put of the value read reads the same", async ()
   const cases = shapes(2).chain(([zod, valibot, inputs]) =>
     fc.tuple(fc.constantFrom<StandardSchemaV1>(zod, valibot), inputs),
   );
-  const isWritten = (put: Promise<unknown>) =>
-    put.then(
-      () => true,
-      (error) => {
-        expect(error).toMatchObject({ code: "invalid_value" });
-        return false;
-      },
-    );
   await fc.assert(
     fc.property(cases, async ([schema, input]) => {
       await kv.deleteMany(["k", "copy"]);

@@ -104,8 +104,8 @@ class Workload {
       const own = users.in(tx);
       const [first, second] = await own.getMany([a, b]);
       await own.delete(a);
-      if (first) await own.put(b, first.value);
-      if (second) await own.put(a, second.value);
+      if (first) await own.update(b, () => first.value);
+      if (second) await own.update(a, () => second.value);
     });
   }
 

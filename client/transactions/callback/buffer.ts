@@ -66,7 +66,7 @@ interface ScanState {
 export class TxBuffer {
   readonly gate: TxGate = new TxGate();
   readonly caller: Caller;
-  readonly rewrite: Rewrite;
+  readonly rewrite: Rewrite = new Rewrite();
   /** The guards of the commit, by the lease's id, or the lock's key and fence. */
   readonly guards: Map<string, Guard> = new Map();
   /**
@@ -87,7 +87,6 @@ export class TxBuffer {
   /** @param space - where the commit is sent */
   constructor(space: Space, reads: RunReads) {
     this.caller = space.caller;
-    this.rewrite = new Rewrite(({ keyspace, prefix, key }) => this.get(keyspace, prefix + textOf(key)));
     this.#space = space;
     this.#reads = reads;
   }

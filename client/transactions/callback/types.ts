@@ -77,7 +77,10 @@ export interface TxKeys<T> {
    * key was changed, added or removed meanwhile in the part of the range that the callback has consumed.
    */
   scan(range: Range, options?: TxScanOptions): TxScan<T>;
-  /** Writes a key when the transaction commits. */
+  /**
+   * Writes a key when the transaction commits. The transaction throws `invalid_value` if the value lacks a
+   * stored field that a schema has hidden from its read of the key; `update` keeps such fields.
+   */
   put<V>(key: Key, value: Writable<T, V>, options?: TxPutOptions): void;
   /** Deletes a key when the transaction commits. */
   delete(key: Key): void;

@@ -8,7 +8,7 @@ import { op } from "../../requests/operations.ts";
 import { arrayOf } from "../../requests/scan.ts";
 import { leaseIdOf, spaceOf } from "../../requests/space.ts";
 import { toBytes } from "../../values/bytes.ts";
-import { anyValue, type Codec, contentTypeOf, counter, encodedAs, encodeValue } from "../../values/codec.ts";
+import { anyValue, type Codec, contentTypeOf, counter, encodedAs } from "../../values/codec.ts";
 import { entryOf, type Stored } from "../../values/entry.ts";
 import { keepsLifetime } from "../../values/lifetime.ts";
 import { KeyPrefix } from "../../values/ranges.ts";
@@ -78,12 +78,12 @@ class TxView<T> implements TxKeys<T> {
   }
 
   put(key: Key, value: T, options: TxPutOptions = {}): void {
-    const { rewrite } = this.#buffer;
-    const place = this.#placeOf(key);
-    rewrite.checkWrite(this.#codec, place);
-    // Encoding starts now, so that later changes of `value` do not count. The commit or a read reports its
-    // failure.
-    const encoding = encodeValue(rewrite.codecFor(this.#codec, place), value);
+    this.#write(key, value, this.#buffer.rewrite.encodePut(this.#codec, this.#placeOf(key), value), options);
+  }
+
+  /** @param encoding - has started, so that later changes of `value` do not count */
+  #write(key: Key, value: T, encoding: Promise<string | Uint8Array>, options: TxPutOptions): void {
+    // The commit or a read reports a failure.
     void this.#buffer.gate.read(() => encoding);
     const contentType = contentTypeOf(this.#codec, value);
     const codec = encodedAs(encoding, contentType);
@@ -106,8 +106,10 @@ class TxView<T> implements TxKeys<T> {
     const update = async (): Promise<Entry<T> | null> => {
       const old = await this.#get(key);
       const value = await change(old === null ? null : old.value);
-      if (value !== null) this.put(key, value, old && keepsLifetime(options) ? { keepTtl: true } : lifetime);
-      else if (old) this.delete(key);
+      if (value !== null) {
+        const encoding = this.#buffer.rewrite.encodeUpdate(this.#codec, this.#placeOf(key), value);
+        this.#write(key, value, encoding, old && keepsLifetime(options) ? { keepTtl: true } : lifetime);
+      } else if (old) this.delete(key);
       return this.#get(key);
     };
     return this.#buffer.gate.read(async () =>
@@ -133,13 +135,11 @@ class TxView<T> implements TxKeys<T> {
 
   async #get(key: Key, options?: OnInvalid): Promise<Entry<T> | null> {
     const stored = await this.#buffer.get(this.#keyspace, this.#prefix.wholeKey(key));
-    if (stored !== null) return this.#entryOf(key, stored, options);
-    this.#buffer.rewrite.noteAbsent(this.#placeOf(key));
-    return null;
+    return stored && this.#entryOf(key, stored, options);
   }
 
   #entryOf(key: Key, stored: Stored, options?: OnInvalid): Promise<Entry<T> | null> {
-    const codec = this.#buffer.rewrite.codecFor(this.#codec, this.#placeOf(key));
+    const codec = this.#buffer.rewrite.readerOf(this.#codec, this.#placeOf(key));
     return entryOf(key, { ...options, codec, prefix: this.#prefix.text }, stored);
   }
 
