@@ -79,13 +79,6 @@ describe("messages and commands keep their bytes and their optional fields", () 
   pin("command", samples.commands, encodeCommand, decodeCommand);
 });
 
-it("the reason of an indivisible load is understood from and by release 0.10.0, which has only its text", () => {
-  const indivisibleText = "the load moves through the keys, and would stay in one shard";
-  expect(proto.indivisibilityOf({ indivisibleText })).toBe("moving_keys");
-  expect(proto.indivisibilityFields("moving_keys")).toEqual({ indivisible: "moving_keys", indivisibleText });
-  expect(proto.indivisibilityOf({ indivisible: "one_key", indivisibleText: "reworded" })).toBe("one_key");
-});
-
 function load(rows: readonly (readonly [Uint8Array, Uint8Array])[]): unknown {
   const engine = openMemory(new MemoryDisk());
   const tx = new OverlayBatch(engine);

@@ -414,7 +414,7 @@ export {
   type FoundingPoll,
   type FoundingTerms,
 } from "./placement/founding.ts";
-export { indivisibilityFields, indivisibilityOf, indivisibilityTexts } from "./placement/indivisibility.ts";
+export { indivisibilityTexts } from "./placement/indivisibility.ts";
 export {
   type DamageNotice,
   damageReasonLengthMax,
@@ -602,7 +602,6 @@ export {
 } from "./rpc/routes.ts";
 export {
   appendScanPage,
-  appendScanResponses,
   decodeScanRequest,
   encodeScanRequest,
   type RawPage,

@@ -1,4 +1,4 @@
-import { type GroupId, indivisibilityFields, type ShardRates } from "#proto";
+import type { GroupId, ShardRates } from "#proto";
 import type { RouteCache } from "#router/routing";
 import type { ShardService } from "#shard";
 import type { CpuMeter } from "./cpu-meter.ts";
@@ -26,5 +26,5 @@ export function replicaLoadOf({ shards, routes, cpu: meter }: Parts, group: Grou
   if (!isLarge || meter.busyShare < checkedShares.node) return { ...rates, cpu };
   const partition = routes.keyspaceById(machine.descriptor?.keyspace ?? 0)?.descriptor.partition;
   const indivisible = partition && load.indivisibility(partition);
-  return { ...rates, cpu, ...(indivisible !== undefined && indivisibilityFields(indivisible)) };
+  return { ...rates, cpu, ...(indivisible !== undefined && { indivisible }) };
 }

@@ -1,4 +1,4 @@
-import { type Indivisibility, indivisibilityOf, type LoadReport, type NodeId } from "#proto";
+import type { Indivisibility, LoadReport, NodeId } from "#proto";
 import type { GroupModel, Load, Model } from "./model.ts";
 
 /**
@@ -67,7 +67,7 @@ export function samplingReplica(model: Pick<Model, "nodes">, shard: GroupModel):
   const [first] = loads;
   if (first === undefined) return undefined;
   const [node, load] = first;
-  return { node, splitHint: load.splitHint, indivisible: indivisibilityOf(load) };
+  return { node, splitHint: load.splitHint, indivisible: load.indivisible };
 }
 
 /**

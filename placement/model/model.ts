@@ -81,7 +81,7 @@ export interface GroupModel {
 }
 
 /** Requests per second, and their CPU time. */
-export type Load = Omit<LoadReport, "version" | "splitHint" | "indivisible" | "indivisibleText" | "unused">;
+export type Load = Omit<LoadReport, "version" | "splitHint" | "indivisible" | "unused" | "unusedText">;
 
 /**
  * Shards that have the same keyspace, tier, leader's node and trouble, and replicas in the same roles and

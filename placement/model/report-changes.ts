@@ -7,7 +7,6 @@ import {
   type DeletedEdge,
   type HistoryReport,
   type HistoryShape,
-  indivisibilityOf,
   isSameEpoch,
   type LoadReport,
   noBytes,
@@ -102,7 +101,7 @@ function loadDiffers(previous: LoadReport | undefined, now: LoadReport | undefin
   if (previous === undefined || now === undefined) return previous !== now;
   return (
     previous.version !== now.version ||
-    indivisibilityOf(previous) !== indivisibilityOf(now) ||
+    previous.indivisible !== now.indivisible ||
     differsEnough(previous.writesPerSecond, now.writesPerSecond, 5) ||
     differsEnough(previous.readsPerSecond, now.readsPerSecond, 5) ||
     differsEnough(previous.missesPerSecond ?? 0, now.missesPerSecond ?? 0, 5) ||

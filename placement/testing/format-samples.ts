@@ -1,5 +1,4 @@
 import {
-  indivisibilityFields,
   type JoinReply,
   type JoinRequest,
   type NodeReport,
@@ -100,11 +99,19 @@ export const nodeReports: readonly NodeReport[] = [
     replicas: [
       {
         ...replica,
-        load: { ...rates, cpu: { leaderCores: 0.5, applyCores: 0.25, readCores: 1 }, indivisibleText: "i" },
+        load: { ...rates, cpu: { leaderCores: 0.5, applyCores: 0.25, readCores: 1 }, unusedText: "i" },
       },
     ],
   },
-  { ...report, replicas: [{ ...replica, load: { ...rates, ...indivisibilityFields("one_key") } }] },
+  {
+    ...report,
+    replicas: [
+      {
+        ...replica,
+        load: { ...rates, unusedText: "nearly all of the load is on one key", indivisible: "one_key" },
+      },
+    ],
+  },
 ];
 
 const orders: readonly Order[] = [

@@ -8,7 +8,7 @@ import { type FieldReader, ProtocolError } from "../codec/msgpack.ts";
  *   nothing but an expiry (R78). Unlike a revision, it detects a new TTL, and a put that was deleted again.
  *   The compact encoding has no room for it.
  * - `latestRevision`: the key's revision after that change. While the key has it, no put has followed, so the
- *   version log is not read. It never changes the result, and a build of cluster version 10 ignores it.
+ *   version log is not read. It never changes the result.
  */
 export interface Condition {
   readonly match?: "any" | readonly number[];

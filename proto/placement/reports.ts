@@ -143,12 +143,11 @@ const records = {
     splitHint: "SplitHint?",
     /** The part of `readsPerSecond` that was not served from memory. Absent if there is none. */
     missesPerSecond: "number?",
-    /** Release 0.10.0 sends a rate here, which no leader reads. */
     unused: "number?",
     /** Absent from releases up to 0.9.0. */
     cpu: "ReplicaCpu?",
-    /** `indivisible` as a sentence, which is all that release 0.10.0 sends and reads. */
-    indivisibleText: "string?",
+    /** Release 0.11.0 sends `indivisible` as a sentence here, which no leader reads. */
+    unusedText: "string?",
     /** Why a split by load would fail. Only a replica that takes much of a busy node's time checks that. */
     indivisible: "Indivisibility?",
   },

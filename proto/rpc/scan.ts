@@ -21,12 +21,7 @@ import {
  * row:      u16 key length | u32 stored row length | encoded key | stored row
  * ```
  *
- * A rejection has the same format as for any read. A request with `others` gets one such response for each
- * shard, in the order of the request:
- *
- * ```
- * u8 kind | (u32 length | response)…
- * ```
+ * A rejection has the same format as for any read.
  */
 export interface ScanRequest extends ShardReadParams {
   /**
@@ -59,17 +54,7 @@ export interface ScanRequest extends ShardReadParams {
   readonly keysOnly: boolean;
   /** Requests `count` in place of the rows. */
   readonly countOnly?: boolean | undefined;
-  /**
-   * Further shards of the same node, each of which reads a page like this one, with `strict`. Only a router
-   * of release 0.10.0 sends them, so they are decoded and never encoded.
-   */
-  readonly others?: readonly OtherShard[] | undefined;
 }
-
-type OtherShard = Pick<ScanRequest, "shard" | "version" | "start" | "end">;
-
-/** The most shards in `others`. */
-const otherShardsMax = 63;
 
 export interface ScannedRow {
   /** The encoded key. */
@@ -144,7 +129,7 @@ export function decodeScanRequest(bytes: Uint8Array): ScanRequest {
   const start = f.bytes();
   const end = f.bytes();
   const keys = f.optional((r) => readKeys(r.any()));
-  return {
+  const request = {
     shard,
     version,
     keyspace,
@@ -163,18 +148,10 @@ export function decodeScanRequest(bytes: Uint8Array): ScanRequest {
     cut: f.optional((r) => r.text()),
     past: f.optional(readPast),
     countOnly: f.optional((r) => r.boolean()),
-    others: f.optional(readOthers),
-    reportsLock: f.optional((r) => r.boolean()),
   };
-}
-
-function readOthers(reader: FieldReader): readonly OtherShard[] {
-  const others = reader.list((fields) => {
-    const f = new FieldReader(fields, "scanned shard");
-    return { shard: f.integer(1), version: f.integer(), start: f.bytes(), end: f.bytes() };
-  });
-  if (others.length > otherShardsMax) throw new ProtocolError("scan request: too many shards");
-  return others;
+  // This field is unused, and always null.
+  f.any();
+  return { ...request, reportsLock: f.optional((r) => r.boolean()) };
 }
 
 function readKeys(fields: unknown): NonNullable<ScanRequest["keys"]> {
@@ -183,7 +160,6 @@ function readKeys(fields: unknown): NonNullable<ScanRequest["keys"]> {
 }
 
 const pageKind = 1;
-const sharedKind = 2;
 /** The two lengths before a row. */
 const rowHeadBytes = 6;
 /** Means that no staleness is reported. */
@@ -218,17 +194,6 @@ export function appendScanPage(
     to.u32(row.length);
     to.bytes(key);
     to.bytes(row);
-  }
-}
-
-/** @param responses - each appends the response of one shard */
-export function appendScanResponses(to: ByteWriter, responses: readonly ((to: ByteWriter) => void)[]): void {
-  to.u8(sharedKind);
-  for (const append of responses) {
-    const lengthAt = to.length;
-    to.u32(0);
-    append(to);
-    to.setU32(lengthAt, to.length - lengthAt - 4);
   }
 }
 

@@ -1,7 +1,6 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import {
   appendReadRequest,
-  ByteReader,
   ByteWriter,
   type CommitStep,
   type CutRequest,
@@ -10,17 +9,14 @@ import {
   cutMethod,
   cutRequestCodec,
   dataKey,
-  decode,
   defaultSettings,
   dumpMethods,
   dumpPageRequestCodec,
   emptyTxn,
-  encode,
   encodeCommand,
   encodeHistoryLimits,
   encodeMergeStep,
   encodeNoop,
-  encodeScanRequest,
   encodeSplit,
   encodeTxn,
   idempotencyLimitsTag,
@@ -537,23 +533,6 @@ describe("scans", () => {
     expect(scan({ limit: 1, keysOnly: true })?.result).toMatchObject({
       rows: [{ key: new Uint8Array(Buffer.from("c")), stored: { value: new Uint8Array(0) } }],
     });
-  });
-
-  it("R58: of a router of 0.10.0 get a response for each of the shards that share the request", () => {
-    for (const key of ["c", "s"]) write(command({ key: Buffer.from(key) }));
-    const fields = decode(encodeScanRequest(request({}))) as unknown[];
-    const others = [group, group + 1].map((id) => [id, 3, Buffer.from("d"), new Uint8Array(0)]);
-    const shared = encode([...fields, null, null, null, others]);
-    const response = syncResponse<Uint8Array>((done) => caller.call(kvMethods.scan, shared, done));
-    const reader = new ByteReader(response ?? new Uint8Array(0), "responses");
-    expect(reader.u8()).toBe(2);
-    const rowCounts: (number | string)[] = [];
-    while (reader.remaining > 0) {
-      const bytes = reader.bytes(reader.u32());
-      const { result } = readScanResponse(bytes, 0, bytes.length);
-      rowCounts.push(result.kind === "page" ? result.rows.length : "rejected");
-    }
-    expect(rowCounts).toEqual([2, 1, "rejected"]);
   });
 
   it("are throttled, so that other work gets the thread (R13)", () => {

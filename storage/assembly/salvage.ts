@@ -2,7 +2,7 @@
  * Reads the store of a stopped node without changing its data directory (R118).
  * @module
  */
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Engine } from "../contract/engine.ts";
@@ -77,20 +77,11 @@ async function withStore<T>(
   await checkFormat(dir);
   const scratch = makeScratch();
   const closers = [() => rmSync(scratch, { recursive: true })];
-  const folder = (name: string): string => {
-    mkdirSync(join(scratch, name));
-    return join(scratch, name);
-  };
   try {
-    closers.unshift(lockWithoutChange(dir, folder("lock")));
+    closers.unshift(lockWithoutChange(dir));
     const findings: Finding[] = [];
     const report = (finding: Finding): void => void findings.push(finding);
-    const base = openShadow(
-      dir,
-      folder("rocksdb"),
-      new SequenceFile(dir, options.clock, options.logger),
-      report,
-    );
+    const base = openShadow(dir, scratch, new SequenceFile(dir, options.clock, options.logger), report);
     closers.unshift(() => base.close());
     const journaled = new OverlayBatch(new ReadingEngine(base));
     readJournalRows(dir, journaled, { tail, synced: openWatermark(dir, options).recorded, report });

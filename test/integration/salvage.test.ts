@@ -85,8 +85,6 @@ describe("the directory of a stopped node", () => {
     await kv.putMany([...bulk]);
     await moveRowsToTables(kv, "n1");
     for (const key of ["late1", "late2", "late3"]) await kv.put(key, `the value of ${key}`);
-    // Releases up to 0.7.0 have no such file, and hold only RocksDB's lock.
-    rmSync(join(folder, "n1", "lock"));
     for (const command of ["salvage", "recover"])
       expect((await kvorum([command, "n1"], folder)).err).toContain("the node is running");
     await cluster.member("n1").terminate();

@@ -11,8 +11,7 @@ import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import type { UndoArguments } from "./undo-line.ts";
 
-/** A node of 0.10.0 omits `index_keys`. */
-export type Page = Omit<ApiType<"UndoPage">, "index_keys"> & { readonly index_keys?: number };
+export type Page = ApiType<"UndoPage">;
 export type UndoneKey = ApiType<"UndoneKey">;
 export type Result = UndoneKey["result"];
 
@@ -65,7 +64,7 @@ export class Tally extends UndoRun<Page> {
 
   override async next(): Promise<Page> {
     const page = await super.next();
-    this.indexKeys += page.index_keys ?? 0;
+    this.indexKeys += page.index_keys;
     this.isComplete &&= page.complete === true;
     this.isNearLimit ||= page.near_limit === true;
     this.hasLostResponse ||= page.in_doubt > 0 || this.writes > this.written;

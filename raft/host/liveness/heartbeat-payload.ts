@@ -3,7 +3,7 @@ import { type Codec, codecOf, diskConditions, type TypeOf } from "#proto";
 const records = {
   /** A node heartbeat. Behind the upgrade barrier, a peer may send only the first three fields (R141). */
   Heartbeat: {
-    /** No receiver uses it, but release 0.10.0 cannot decode a heartbeat without it. */
+    /** No receiver uses it, but release 0.11.0 cannot decode a heartbeat without it. */
     wallMicros: "uint",
     /** Time since its last completed sync, ms (R8). */
     sinceSyncMs: "number",

@@ -97,10 +97,7 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
 
   /** @throws ProtocolError if the request does not decode; no response is sent */
   handle(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
-    this.begin(responder, number, this.parse(message, start, end));
-  }
-
-  protected begin(responder: Responder, number: number, request: Request): void {
+    const request = this.parse(message, start, end);
     const shard = this.#shards.find(request.shard);
     const descriptor = shard?.machine.descriptor;
     if (shard === undefined || descriptor === undefined) {

@@ -6,7 +6,6 @@ import {
   type ShardDescriptor,
 } from "#proto";
 import { type Family, missed, type Range, type Rows, type ScanOptions } from "#storage";
-import type { Responder } from "#transport";
 import { pageUs } from "../../stats/work.ts";
 import { readCountPage } from "../../store/count-page.ts";
 import type { RowSource } from "../../store/ranges.ts";
@@ -14,14 +13,11 @@ import { earliestExpiryMs, readPage } from "../../store/scan.ts";
 import { type Footprint, rangeFootprint } from "../../transactions/footprint.ts";
 import type { KeyReadAhead } from "./key-read-ahead.ts";
 import { type PendingRead, ReadHandler } from "./read-handler.ts";
-import { SharedResponse } from "./shared-response.ts";
 
 /** The fixed costs of a page, a seek and a row, in bytes of the throttle's budget. */
 const pageCostBytes = 12 * 1024;
 const seekCostBytes = 4 * 1024;
 const rowCostBytes = 512;
-/** The rows that the other shards of a request may add to its response, together. */
-const othersBytesMax = 1024 * 1024;
 
 /** Serves scans and counts, one page per shard and request. */
 export class ShardScanHandler extends ReadHandler<ScanRequest> {
@@ -35,17 +31,6 @@ export class ShardScanHandler extends ReadHandler<ScanRequest> {
 
   protected override keyOf({ start }: ScanRequest): Uint8Array {
     return start;
-  }
-
-  /** Each shard of a shared request is a read of its own, with all the checks and waits of one. */
-  protected override begin(responder: Responder, number: number, request: ScanRequest): void {
-    const { others } = request;
-    if (others === undefined) return super.begin(responder, number, request);
-    const shared = new SharedResponse(responder, number, 1 + others.length);
-    const maxBytes = Math.min(request.maxBytes, Math.floor(othersBytesMax / others.length));
-    super.begin(shared, 0, request);
-    for (const [i, { shard, version, start, end }] of others.entries())
-      super.begin(shared, 1 + i, { ...request, shard, version, start, end, maxBytes, strict: true });
   }
 
   protected override serve(

@@ -3,7 +3,6 @@ import {
   addressOf,
   type DiskCondition,
   type GroupId,
-  indivisibilityFields,
   indivisibilityTexts,
   type NodeCondition,
   type NodeCpu,
@@ -233,7 +232,7 @@ export class ModelledNode implements Site {
       readsPerSecond: served.reads,
       sustainedPerSecond: served.sustained,
       cpu: demandOf({ ...served, cost: served.cost / Math.max(filledMin, served.filled) }),
-      ...(this.#world.groups.get(replica.group.id)?.load.isOneKey && indivisibilityFields("one_key")),
+      ...(this.#world.groups.get(replica.group.id)?.load.isOneKey && { indivisible: "one_key" as const }),
     };
   }
 

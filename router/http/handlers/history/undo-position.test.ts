@@ -48,13 +48,3 @@ const position: UndoPosition = {
 it("R139: a cursor carries a position within a key's versions", () => {
   expect(read(positionFields(position))).toEqual(position);
 });
-
-it("R11: the cursor of 0.10.0 continues at the start of its key", () => {
-  expect(read(positionFields(position).slice(0, 14))).toEqual({
-    ...position,
-    start: { key },
-    linkedUntilMicros: position.untilMicros,
-    hasMatch: true,
-    wholeMicros: 0,
-  });
-});

@@ -5,7 +5,6 @@
 import { FieldReader, ProtocolError, readTimeMicros } from "#proto";
 import { type KeySummary, runEnds, type Span, type UndoPosition, undoPasses } from "#router/routing";
 
-/** A router that knows only the leading fields reads the key of `start` from its first version. */
 export function positionFields(at: UndoPosition): readonly unknown[] {
   const { start, linkedRange } = at;
   return [
@@ -33,7 +32,7 @@ export function positionFields(at: UndoPosition): readonly unknown[] {
 
 /** @throws ProtocolError */
 export function readPosition(f: FieldReader): UndoPosition {
-  const { key, ...leading } = {
+  const { key, micros, summary, ...position } = {
     untilMicros: readTimeMicros(f),
     resolvedMicros: readTimeMicros(f),
     pass: f.choice(undoPasses),
@@ -47,16 +46,13 @@ export function readPosition(f: FieldReader): UndoPosition {
     isDivided: f.boolean(),
     hasRecords: f.boolean(),
     hasBypassed: f.boolean(),
-  };
-  // The cursor of a router of release 0.10.0 lacks these.
-  const { micros, summary, ...trailing } = {
-    linkedUntilMicros: f.optional(readTimeMicros) ?? leading.untilMicros,
-    hasMatch: f.optional((r) => r.boolean()) ?? true,
-    wholeMicros: f.optional(readTimeMicros) ?? 0,
+    linkedUntilMicros: readTimeMicros(f),
+    hasMatch: f.boolean(),
+    wholeMicros: readTimeMicros(f),
     micros: f.optional(readTimeMicros),
     summary: readNested(f, readSummary),
   };
-  return { ...leading, ...trailing, start: key && { key, micros, summary } };
+  return { ...position, start: key && { key, micros, summary } };
 }
 
 function summaryFields({ bypass, deletion, run, ...summary }: KeySummary): readonly unknown[] {
