@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { coreLabel } from "#proto";
+import { coreLabel, previousClusterVersion } from "#proto";
 import type { AssembleOptions } from "../mod.ts";
 import { TestCluster } from "../testing/cluster.ts";
 
@@ -67,7 +67,7 @@ describe("R64: nodes with --bootstrap-expect", () => {
   });
 
   it("keep and join a cluster that an older build bootstrapped", () => {
-    const cluster = new Founders(names, spec, { supports: 10 });
+    const cluster = new Founders(names, spec, { supports: previousClusterVersion });
     const { clusterId } = cluster.any;
     cluster.crash("n1");
     expect(cluster.launch(["n1", "n4", "n5", "n6"]).untilFormed(6).node("n6").clusterId).toBe(clusterId);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { AdminResponse } from "#proto";
+import { type AdminResponse, previousClusterVersion } from "#proto";
 import { PlacementHarness } from "../testing/harness.ts";
 
 function healthyCluster(): PlacementHarness {
@@ -17,18 +17,13 @@ describe("bodies", () => {
     expect(body).toMatchObject({
       cluster: "test",
       cluster_id: "c".repeat(32),
-      version: 10,
+      version: previousClusterVersion,
       placement: { leader: "n1", term: expect.any(Number), members: ["n1", "n2", "n3"] },
       nodes: { up: 3, suspect: 0, down: 0, draining: 0, sick: 0 },
       shards: { total: 16, healthy: 16, under_replicated: 0, leaderless: 0 },
       can_lose: { nodes: 1, reason: expect.stringMatching(/3 of 3 voters up/) },
       config: { replicas: 3, suspect_after_ms: 2_000 },
     });
-  });
-
-  it("a rebalance rejects splits while some member could not apply them (R11)", () => {
-    const detail = expect.stringContaining("needs cluster version 11");
-    expect(h.admin("rebalance", { split: true })).toMatchObject({ code: "conflict", detail });
   });
 
   it("nodes.list and nodes.get", () => {
@@ -52,7 +47,7 @@ describe("bodies", () => {
       labels: {},
       weight: 1,
       version: "0.1.0",
-      supports: 10,
+      supports: previousClusterVersion,
       replicas: 16,
       leaders: expect.any(Number),
       bytes: 100,

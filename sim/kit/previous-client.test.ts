@@ -12,7 +12,7 @@ import { type Random, seededRandom } from "#runtime";
 import { ClientProcess } from "./client-process.ts";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 
-const recorded = readFileSync(new URL("../../test/releases/cac09ed0/client.mjs.gz", import.meta.url));
+const recorded = readFileSync(new URL("../../test/releases/bcf4b11e/client.mjs.gz", import.meta.url));
 const moduleUrl = `data:text/javascript;base64,${gunzipSync(recorded).toString("base64")}`;
 /** It has the present types, because every release's API is a subset of the next one's. */
 const previous: typeof current = await import(/* @vite-ignore */ moduleUrl);

@@ -17,7 +17,7 @@ export const releases: readonly string[] = readdirSync(here, { withFileTypes: tr
   .sort((a, b) => recordedAtMs(a) - recordedAtMs(b));
 
 /** The newest release. Its names and types are kept, and its clusters upgrade node by node. */
-export const previousRelease = "cac09ed0";
+export const previousRelease = "bcf4b11e";
 
 /** Release 0.8.0, from which the checks of `test/deploy/` upgrade by stopping all nodes. */
 export const deployedRelease = "814d362c";

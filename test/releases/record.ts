@@ -21,6 +21,8 @@ import { recordVersion7, version7Parts } from "./version-7-workload.ts";
 import { recordVersion8 } from "./version-8-workload.ts";
 import { recordVersion9 } from "./version-9-workload.ts";
 import { recordVersion10 } from "./version-10-workload.ts";
+import { version11Nodes } from "./version-11.ts";
+import { recordVersion11 } from "./version-11-workload.ts";
 import { Workload } from "./workload.ts";
 
 const usage = "usage: node dist/test/releases/record.js NAME CHECKOUT (of the release, built there)";
@@ -45,6 +47,12 @@ const additions: readonly Addition[] = [
   { name: "version-8", marker: "route /v1/admin/scrub:", parts: ["n1"], record: recordVersion8 },
   { name: "version-9", marker: "--prefer-history", parts: ["n1"], record: recordVersion9 },
   { name: "version-10", marker: "history_disk_percent", parts: ["n1"], record: recordVersion10 },
+  {
+    name: "version-11",
+    marker: "max_idempotency_keys_per_shard",
+    parts: version11Nodes,
+    record: recordVersion11,
+  },
 ];
 
 async function record(scope: Scope, name: string, checkout: string): Promise<void> {

@@ -15,7 +15,7 @@ const here = join(root, "test/releases");
 const read = (...path: string[]): string => readFileSync(join(here, ...path), "utf8");
 
 it("has the recordings", () => {
-  const recorded = "2427d1a c9b19ee 8f93904 406752c1 98d3d571 814d362c e2a3143e cac09ed0".split(" ");
+  const recorded = "2427d1a c9b19ee 8f93904 406752c1 98d3d571 814d362c e2a3143e cac09ed0 bcf4b11e".split(" ");
   expect(releases).toEqual(expect.arrayContaining(recorded));
   expect(releases.at(-1)).toBe(previousRelease);
 });

@@ -25,8 +25,8 @@ import { inspectStores } from "./three-nodes-stores.ts";
 import { hasHardCases } from "./three-nodes-workload.ts";
 
 const slow = { tags: ["slow"] };
-/** The releases of cluster versions 1, 5 and 9. */
-const [firstRelease, firstWithPrepares, lastBehindBarrier] = ["2427d1a", "8f93904", "e2a3143e"];
+/** The releases of cluster versions 1, 5 and 10. */
+const [firstRelease, firstWithPrepares, lastBehindBarrier] = ["2427d1a", "8f93904", "cac09ed0"];
 
 const scope = testScope();
 

@@ -21,15 +21,9 @@ function withPlainViews(build: Declarations): Declarations {
   return { ...build, [path]: build[path]?.replace(/^ *at[<(].*$/gm, "") ?? "" };
 }
 
-/** The values that results have gained, which break only an exhaustive switch. The changelog names them. */
-function withoutAddedValues(build: Declarations): Declarations {
-  const added = /"backup", |readonly (misdirected|too_many_idempotency_keys): \{[^}]*\};/g;
-  return Object.fromEntries(Object.entries(build).map(([path, text]) => [path, text.replace(added, "")]));
-}
-
 it("programs and test doubles that compiled against the previous release still compile", () => {
-  const recorded = withPlainAdmin(recordedDeclarations(previousRelease));
-  const build = withoutAddedValues(withPlainViews(withPlainAdmin(declarationsOf(root))));
+  const recorded = withPlainViews(withPlainAdmin(recordedDeclarations(previousRelease)));
+  const build = withPlainViews(withPlainAdmin(declarationsOf(root)));
   expect(incompatibilities(recorded, build)).toEqual({});
 });
 

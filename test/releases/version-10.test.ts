@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
 import { Kvorum } from "#client";
+import { supportedClusterVersion } from "#proto";
 import { root } from "../support/launcher/root.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
@@ -40,7 +41,7 @@ describe.each(recorded)("release %s", (release) => {
     const { client } = await startSingleNode(scope, { folder, environment, foundingFlags });
     kv = new Kvorum({ url: client.url, timeout: "1m", seams: { wallMs: () => Date.now() + offsetMs } });
     const version = async () => (await client.json<{ version: number }>("/v1/admin/cluster")).version;
-    await until("the cluster version has risen", async () => (await version()) > 10);
+    await until("the cluster version has risen", async () => (await version()) === supportedClusterVersion);
   });
 
   it("R119: its key history keeps its budget", async () => {

@@ -29,12 +29,12 @@ class Fixture extends MachineFixture {
     this.apply({ name: "cluster.raise", version });
   }
 
-  createKeyspace(shards: number): void {
+  createKeyspace(shards: number, historyMs?: number): void {
     const inner = Array.from({ length: shards - 1 }, (_, i) => Uint8Array.of(1 + (i >> 8), i & 255));
     const bounds = [Uint8Array.of(), ...inner, Uint8Array.of()];
     const layout = { partition: "range", slots: 0, replicas: 1, bounds } as const;
     const placements = Array.from({ length: shards }, () => [1]);
-    this.apply({ name: "keyspace.create", keyspace: "k", ...layout, placements, reason: "" });
+    this.apply({ name: "keyspace.create", keyspace: "k", ...layout, placements, historyMs, reason: "" });
   }
 }
 
@@ -108,6 +108,15 @@ it.each([
     expect(tierOfNode(f.state, 1)).toBe("cold");
   },
 );
+
+it.each([
+  { version: 10, isWhole: false },
+  { version: 11, isWhole: true },
+])("R11: a keyspace from version $version has its whole history: $isWhole", ({ version, isWhole }) => {
+  const f = new Fixture(version);
+  f.createKeyspace(1, 60_000);
+  expect(f.state.keyspaces.get(1)?.history?.createdMicros !== undefined).toBe(isWhole);
+});
 
 it.each([
   { supports: 7, merge_empty: false, history_disk_percent: 0 },
