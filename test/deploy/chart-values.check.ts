@@ -69,11 +69,13 @@ it("the first chart is upgraded after its StatefulSets are deleted, and keeps it
   await plane.call("DELETE", "statefulsets");
   await upgrade("image.tag=next");
   expect(await secret("tls")).toEqual(before[1]);
-  expect(grantsOf(await plane.files())).toBe("admin write read metrics:metrics");
+  expect(grantsOf(await plane.files())).toBe("admin write read metrics:metrics backup:backup");
   await expect(upgrade("replicaCount=1")).rejects.toThrow("3 nodes cannot become 1");
   await expect(upgrade("hosts={10.0.0.9}")).rejects.toThrow("its authority's key was not kept");
   await upgrade("auth.namedTokens=true");
-  expect(grantsOf(await plane.files())).toBe("admin:admin write:write read:read metrics:metrics");
+  expect(grantsOf(await plane.files())).toBe(
+    "admin:admin write:write read:read metrics:metrics backup:backup",
+  );
   await upgrade("auth.namedTokens=false");
   expect(await secret("auth")).toEqual(before[0]);
 });
@@ -110,7 +112,7 @@ it("a new release has TLS, and every kind of upgrade keeps what a release has", 
   await plane.helm("uninstall", "db");
   await plane.call("DELETE", "secrets");
 
-  await install("shards=4", charts.previous);
+  await install("tls.enabled=false", charts.previous);
   await upgrade("image.tag=next");
   await reset();
   await upgrade("image.tag=last");
@@ -122,15 +124,11 @@ it("a new release has TLS, and every kind of upgrade keeps what a release has", 
   await expect(reset()).rejects.toThrow("cannot look up whether this release runs with TLS");
 });
 
-it("the backup of an upgraded release gets its token once every node knows the role", async () => {
-  await install("shards=4", charts.previous);
-  await setVersion("10");
+it("the backup of an upgraded release gets its token", async () => {
+  await install("shards=4", charts.old);
+  await setVersion(`${previousClusterVersion}`);
   const backup = "backup.destination=s3://backups,backup.existingSecret=s3,backup.role=read";
-  expect(await upgrade(backup)).toContain("cannot save stored tokens yet");
-  await expect(upgrade("auth.backupToken=true")).rejects.toThrow("upgrade the image first");
-  expect(grantsOf(await plane.files())).not.toContain("backup");
-  await setVersion("11");
-  expect(await upgrade("image.tag=next")).not.toContain("stored tokens");
+  expect(await upgrade(backup)).not.toContain("stored tokens");
   expect(grantsOf(await plane.files())).toContain("backup:backup");
   expect(JSON.stringify(await templates())).toContain('"key":"backup-token"');
 });

@@ -84,8 +84,10 @@ it("an upgrade that generates tokens gives the roles of clients no names", async
   expect(grantsOf(await render("shards=16"))).toBe(
     "admin:admin write:write read:read metrics:metrics backup:backup",
   );
-  expect(grantsOf(await render("shards=16", "--is-upgrade"))).toBe("admin write read metrics:metrics");
-  expect(grantsOf(await render("auth.namedTokens=false"))).toBe("admin write read");
+  expect(grantsOf(await render("shards=16", "--is-upgrade"))).toBe(
+    "admin write read metrics:metrics backup:backup",
+  );
+  expect(grantsOf(await render("auth.namedTokens=false"))).toBe("admin write read backup:backup");
 });
 
 it("Prometheus gets the token with the role metrics wherever there is one", async () => {
@@ -111,7 +113,7 @@ it("the backup gets the token with the role backup wherever there is one", async
     return [/\w+-token/.exec(JSON.stringify(pod["KVORUM_TOKEN"]))?.[0], pod["KVORUM_WITHOUT_TOKENS"]];
   };
   expect(await tokenOf("backup.role=read")).toEqual(["backup-token", undefined]);
-  expect(await tokenOf("shards=16", "--is-upgrade")).toEqual(["read-token", undefined]);
+  expect(await tokenOf("shards=16", "--is-upgrade")).toEqual(["backup-token", undefined]);
   expect(await tokenOf("auth.backupToken=false")).toEqual(["read-token", "true"]);
   expect(await tokenOf("auth.existingSecret=a")).toEqual(["read-token", undefined]);
   expect(await tokenOf("auth.existingSecret=a,auth.backupToken=true")).toEqual(["backup-token", undefined]);

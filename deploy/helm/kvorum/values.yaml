@@ -93,8 +93,7 @@ auth:
   # Secret has it. The chart generates it unless `namedTokens` is false.
   # metricsToken: true
   # Whether the backup uses `backup-token`, which can save the stored tokens, in the place of `read-token`. Default: yes if
-  # the Secret has it. The chart generates it at an install, or at an upgrade of a cluster that has version 11. An image of
-  # 0.10.0 or older cannot start with it. `false` leaves the stored tokens out of the archive.
+  # the Secret has it. The chart generates it. `false` leaves the stored tokens out of the archive.
   # backupToken: true
 
 tls:

@@ -84,7 +84,7 @@ to grow the volumes. The first call stores the result in the values, to save loo
 
 {{/* The cluster version of the previous release. An older cluster cannot be upgraded pod by pod. */}}
 {{- define "kvorum.previousVersion" -}}
-10
+11
 {{- end -}}
 
 {{- define "kvorum.anyAddress" -}}

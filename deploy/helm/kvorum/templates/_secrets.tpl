@@ -18,7 +18,6 @@ stores them in the values, which all templates share.
 {{- $data := (lookup "v1" "Secret" .Release.Namespace (include "kvorum.authSecret" .)).data -}}
 {{- $isNamed := dig "namedTokens" (and .Release.IsInstall (not $data)) $auth -}}
 {{- $roles := list "admin" "write" "read" -}}
-{{- $isNew := and .Release.IsInstall (not $data) -}}
 {{- $file := "" -}}
 {{- if $data -}}
 {{- $file = b64dec $data.tokens -}}
@@ -38,13 +37,8 @@ stores them in the values, which all templates share.
 {{- $file = $isNamed | ternary (replace $plain $named $file) (replace $named $plain $file) -}}
 {{- end -}}
 {{- end -}}
-{{- $version := include "kvorum.live" . | fromJson | dig "metadata" "annotations" "kvorum/cluster-version" "0" | int -}}
 {{- $wantsMetrics := dig "metricsToken" (dig "namedTokens" true $auth) $auth -}}
-{{- /* During an upgrade, a pod with the previous image may restart, and could not parse this role. */ -}}
-{{- $wantsBackup := dig "backupToken" (or (and $isNew $isNamed) (hasKey $data "backup-token") (ge $version 11)) $auth -}}
-{{- if and $wantsBackup (not (hasKey $data "backup-token")) (gt $version 0) (lt $version 11) -}}
-{{- fail (printf "auth.backupToken: a node of cluster version %d could not start with the role backup: upgrade the image first" $version) -}}
-{{- end -}}
+{{- $wantsBackup := dig "backupToken" true $auth -}}
 {{- range $role := list "metrics" "backup" -}}
 {{- $key := printf "%s-token" $role -}}
 {{- $wants := eq $role "metrics" | ternary $wantsMetrics $wantsBackup -}}
