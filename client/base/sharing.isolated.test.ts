@@ -67,7 +67,7 @@ it("a transaction does not queue behind that of a cancelled request", async () =
 
 it("R59: no session opens, whose watermark a cancelled write would hold back", () => {
   const session = new WriteSession(() => "id");
-  for (let i = 0; i < 100; i++) session.onOffer(0);
+  for (let i = 0; i < 100; i++) session.onWrite(0);
   expect(session.begin(1_000)).toBe(0);
 });
 

@@ -233,7 +233,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         return doubting(outgoing, failure);
       }
       if (route && request.once) this.leaders?.onWritten(route, reply.headers.get("kvorum-served-by"));
-      if (state.id && reply.headers.get("kvorum-sessions")) this.#session.onOffer(this.seams.nowMs());
+      if (state.id) this.#session.onWrite(this.seams.nowMs());
       return { result: reply };
     });
   }

@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
-import { type Behaviour, ClientFixture, type ReceivedRequest } from "../testing/fixture.ts";
+import { ClientFixture, type ReceivedRequest } from "../testing/fixture.ts";
 import { op } from "./operations.ts";
 
-const offered = { headers: { "kvorum-sessions": "true" }, body: { revision: 1 } };
+const written = { body: { revision: 1 } };
 const rejected = { status: 400, body: { code: "bad_parameter", retryable: false, outcome: "not_applied" } };
 
 /** `key`, or the sequence number and low watermark. */
@@ -28,18 +28,17 @@ function writes(fixture: ClientFixture, count: number): Promise<readonly string[
   );
 }
 
-async function after64Writes(behaviour: Behaviour = offered): Promise<ClientFixture> {
+async function after64Writes(): Promise<ClientFixture> {
   const fixture = new ClientFixture({ batching: false, leaderRouting: false });
-  fixture.answer = () => behaviour;
+  fixture.answer = () => written;
   expect(new Set(await writes(fixture, 64))).toEqual(new Set(["key"]));
   return fixture;
 }
 
-it("a client opens a session only if it is busy and servers offer one", async () => {
+it("a client opens a session only if it is busy", async () => {
   expect(await writes(await after64Writes(), 2)).toEqual(["1/1", "2/1"]);
-  expect(await writes(await after64Writes({ body: { revision: 1 } }), 1)).toEqual(["key"]);
   const slow = new ClientFixture({ batching: false, leaderRouting: false });
-  slow.answer = () => offered;
+  slow.answer = () => written;
   for (let round = 0; round < 3; round++, slow.nowMs += 11_000)
     expect((await writes(slow, 40)).at(-1)).toBe("key");
 });
@@ -57,7 +56,7 @@ it("a user's key, a batch and a long timeout use idempotency keys", async () => 
 
 it("the watermark waits for a stalled call, and passes it once it has failed (R59)", async () => {
   const fixture = await after64Writes();
-  fixture.answer = ({ what }) => (what.includes("stalled") ? "silence" : offered);
+  fixture.answer = ({ what }) => (what.includes("stalled") ? "silence" : written);
   const sent = await attempts(fixture, async () => {
     const stalled = fixture.kv.put("stalled", 1).catch(() => {});
     await fixture.kv.put("a", 1);
@@ -70,9 +69,9 @@ it("the watermark waits for a stalled call, and passes it once it has failed (R5
 
 it("a rejected session is replaced by a key, and the next needs twice as many writes", async () => {
   const fixture = await after64Writes();
-  fixture.answer = ({ headers }) => (headers.has("kvorum-session") ? rejected : offered);
+  fixture.answer = ({ headers }) => (headers.has("kvorum-session") ? rejected : written);
   expect(await writes(fixture, 1)).toEqual(["1/1", "key"]);
-  fixture.answer = () => offered;
+  fixture.answer = () => written;
   await writes(fixture, 126);
   expect([await writes(fixture, 1), await writes(fixture, 1)]).toEqual([["key"], ["2/2"]]);
 });

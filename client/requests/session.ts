@@ -29,8 +29,8 @@ export class WriteSession {
     this.#newId = newId;
   }
 
-  /** Counts a write under an idempotency key whose server has offered sessions. */
-  onOffer(nowMs: number): void {
+  /** Counts a write under an idempotency key. */
+  onWrite(nowMs: number): void {
     if (nowMs - this.#sinceMs > busyMs) {
       this.#writes = 0;
       this.#sinceMs = nowMs;

@@ -40,21 +40,19 @@ it.each([
   const session = `${digit.repeat(16)}.1.1.${await nowMs()}${all}`;
   const body = { then: keys.map((key) => ({ increment: { key, by: 1 } })) };
   const responses = [];
-  for (const node of [0, 1, 2]) responses.push(await send(node, "/v1/txn?session=true", session, body));
+  for (const node of [0, 1, 2]) responses.push(await send(node, "/v1/txn", session, body));
   expect(responses.map(({ status, headers }) => [status, headers.get("idempotent-replay")])).toEqual([
     [200, null],
     [200, "true"],
     [200, "true"],
   ]);
-  expect(responses[0]?.headers.get("kvorum-sessions")).toBe(all === "" ? "all" : null);
   expect(new Set(await Promise.all(responses.map((response) => response.text()))).size).toBe(1);
   const entries = await cluster.client().getMany(keys);
   expect(entries.map((entry) => String(entry?.value))).toEqual(keys.map(() => "1"));
 });
 
 it.each([
-  ["", "0123456789abcdef.1.1.5", /must be sent together/],
-  ["&session=true", undefined, /must be sent together/],
+  ["&session=true", undefined, /needs the header Kvorum-Session/],
   ["&session=true", "0123456789abcdef.1.2.5", /LOWEST <= SEQUENCE/],
   ["&session=true", "0123456789abcdef.281474976710656.1.5", /LOWEST <= SEQUENCE/],
   ["&session=true", "0123.1.1.5", /16 lower-case hex digits/],

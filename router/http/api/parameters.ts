@@ -169,7 +169,7 @@ export const queryKinds = {
   session: {
     kind: "boolean",
     description:
-      "Must be `true` with a Kvorum-Session header, so that the write is rejected if a proxy drops the header",
+      "With `true`, the write is rejected if it lacks the Kvorum-Session header, as when a proxy drops it",
   },
   shard: {
     kind: "integer",
@@ -316,7 +316,7 @@ export const requestHeaders = {
   "Kvorum-Routed":
     "For client libraries: `1` says that the request came here by `/v1/routes`, and would follow its shard to another node",
   "Kvorum-Session":
-    "For client libraries, in place of Idempotency-Key: `ID.SEQUENCE.LOWEST.START[.all]` identifies the write within a client session. Needs `session=true`",
+    "For client libraries, in place of Idempotency-Key: `ID.SEQUENCE.LOWEST.START[.all]` identifies the write within a client session",
   "Kvorum-Trace": "`1` adds a Server-Timing header to the response",
   "Last-Event-ID": "Resumes the stream after this event",
   traceparent: "The W3C trace context that the log of slow requests shows for this request",
@@ -339,8 +339,6 @@ export const responseHeaders = {
     "`true` if the request had Kvorum-Routed and the node has no CPU time left. Reads should then also go to the shard's other voters",
   "Kvorum-Served-By": "The nodes that served the request; the list is truncated to 512 bytes",
   "Kvorum-Multiplex": "`true` on a page of a scan: the node also accepts scans in `/v1/multiplex`",
-  "Kvorum-Sessions":
-    "Offers Kvorum-Session with `true` if the write had an Idempotency-Key, and its suffix `.all` with `all` if the write had that header without it",
   "Kvorum-Shard": "The shards that served the request; the list is truncated to 512 bytes",
   "Kvorum-Shard-Count": "The number of shards that served the request, if Kvorum-Shard is truncated",
   "Kvorum-Staleness-Ms": "An upper bound on the staleness of a stale read, in milliseconds",

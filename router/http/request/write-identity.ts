@@ -15,16 +15,19 @@ const anonymous: WriteIdentity = {};
 const sessionHeader = /^([\da-f]{16})\.(\d{1,15})\.(\d{1,15})\.(\d{1,14})(\.all)?$/;
 
 /**
- * Parses `Idempotency-Key`, or `Kvorum-Session` with `session=true`. The header keeps the session's id out of
- * access logs. The parameter makes the server reject a write whose header a proxy has dropped, instead of
- * applying it without deduplication (R59).
+ * Parses `Idempotency-Key` or `Kvorum-Session`. The header keeps the session's id out of access logs. With
+ * `session=true`, the server rejects a write whose header a proxy has dropped, instead of applying it without
+ * deduplication (R59).
  * @throws Problem bad_parameter
  */
 export function readWriteIdentity(exchange: Exchange, query: Query): WriteIdentity {
   const id = idempotencyKey(exchange);
   const header = exchange.headers["kvorum-session"];
-  if ((query.take("session") === true) !== (header !== undefined))
-    throw new Problem("bad_parameter", "session=true and the header Kvorum-Session must be sent together");
+  if (query.take("session") === true && header === undefined)
+    throw new Problem(
+      "bad_parameter",
+      "session=true needs the header Kvorum-Session: let proxies pass it on",
+    );
   if (header === undefined) return id === undefined ? anonymous : { id };
   if (id !== undefined)
     throw new Problem("bad_parameter", "Kvorum-Session cannot be combined with Idempotency-Key");
@@ -49,10 +52,4 @@ function parseSession(header: string): SessionWrite {
     "bad_parameter",
     "header Kvorum-Session: must be ID.SEQUENCE.LOWEST.START[.all], with 16 lower-case hex digits, LOWEST <= SEQUENCE < 2^48, and ms since 1970",
   );
-}
-
-/** The header that offers sessions to a client that sends idempotency keys, and `.all` to a session. */
-export function sessionsOffer({ id, client }: WriteIdentity): string {
-  if (id !== undefined) return "Kvorum-Sessions: true\r\n";
-  return client?.coversAnyKeys === false ? "Kvorum-Sessions: all\r\n" : "";
 }

@@ -217,7 +217,7 @@ describe("a write with an Idempotency-Key", () => {
       });
       const namesOf = ({ headers }: typeof plain): string[] => Object.keys(headers).sort();
       expect([fixture.writes.length, plain.body]).toEqual([1, under.body]);
-      expect([...namesOf(plain), "kvorum-sessions"].sort()).toEqual(namesOf(under));
+      expect(namesOf(plain)).toEqual(namesOf(under));
     },
   );
 

@@ -9,7 +9,7 @@ import { type KeyedRequest, readContentType, readFreshness, readKeyed } from "..
 import { readWriteKey } from "../../request/key-owner.ts";
 import { readLeaseId } from "../../request/lease-id.ts";
 import { acceptsParts } from "../../request/switches.ts";
-import { readWriteIdentity, sessionsOffer } from "../../request/write-identity.ts";
+import { readWriteIdentity } from "../../request/write-identity.ts";
 import { type Exchange, fieldValue } from "../../server/exchange.ts";
 import { announcesBody } from "../../server/linger.ts";
 import type { HandlerContext } from "../context.ts";
@@ -117,16 +117,14 @@ export class KeyHandlers {
     };
     executeOps(router, intent, (outcome) => {
       exchange.audit?.note({ count: keysChangedBy(outcome) });
-      const offer = sessionsOffer(intent);
-      if (purge === undefined || outcome.kind !== "deleted")
-        return this.#respondToWrite(exchange, outcome, offer);
+      if (purge === undefined || outcome.kind !== "deleted") return this.#respondToWrite(exchange, outcome);
       purge.run((purged) => {
         const cursor = purgeCursorAfter(purged);
-        if (cursor === null) return this.#respondToWrite(exchange, outcome, offer);
+        if (cursor === null) return this.#respondToWrite(exchange, outcome);
         if (!continuesPurge) return exchange.fail(unfinishedPurge(purged));
         const { deleted, revision } = outcome;
         exchange.audit?.note({ isPartial: true });
-        exchange.json(200, servedHead(outcome, this.#context.nodeName) + offer, {
+        exchange.json(200, servedHead(outcome, this.#context.nodeName), {
           deleted,
           revision,
           cursor,
@@ -135,8 +133,8 @@ export class KeyHandlers {
     });
   }
 
-  #respondToWrite(exchange: Exchange, outcome: OpOutcome, offer: string): void {
-    const head = servedHead(outcome, this.#context.nodeName) + offer;
+  #respondToWrite(exchange: Exchange, outcome: OpOutcome): void {
+    const head = servedHead(outcome, this.#context.nodeName);
     switch (outcome.kind) {
       case "put": {
         const { revision } = outcome;

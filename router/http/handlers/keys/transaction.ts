@@ -8,7 +8,7 @@ import { readOperationsRequest } from "../../request/operations.ts";
 import { readReservationId } from "../../request/reservation.ts";
 import { hasSwitch } from "../../request/switches.ts";
 import { readTransaction } from "../../request/transaction.ts";
-import { readWriteIdentity, sessionsOffer } from "../../request/write-identity.ts";
+import { readWriteIdentity } from "../../request/write-identity.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import type { HandlerContext } from "../context.ts";
 import { problemOf, servedHead } from "../failures.ts";
@@ -53,7 +53,7 @@ export function serveTransaction(exchange: Exchange, body: Uint8Array, context: 
     router.execute(passed, (outcome) => {
       if (id !== undefined) services.reservations.release(id);
       const shown = omitsResults ? withoutResults(outcome) : outcome;
-      respond(exchange, format, shown, servedHead(outcome, nodeName) + sessionsOffer(identity));
+      respond(exchange, format, shown, servedHead(outcome, nodeName));
     });
   if (id === undefined) services.reservations.exclusions.pass(intent, execute);
   else execute(intent);
