@@ -66,6 +66,7 @@ export {
   type ReplicaId,
   systemKeyspace,
 } from "./ids.ts";
+export { isJson, isJsonType } from "./json-values.ts";
 export { consulContentType, consulFlagsMax } from "./keys/consul-flags.ts";
 export {
   dataKey,

@@ -31,6 +31,8 @@ const backoff: Backoff = { minMs: 100, maxMs: 3_200 };
 const retriesMax = 6;
 /** The bytes of an operation apart from its key, value and content type. */
 const fieldBytesMax = 160;
+/** A stored value must be restored even if it is not the JSON that its content type declares (R132). */
+const copyHeaders = { "kvorum-copy": "1" };
 
 const written: PutOutcome = { kind: "written" };
 const notWritten: PutOutcome = { kind: "not written" };
@@ -256,7 +258,7 @@ export async function runBatch(
   const { body } = await api.call({
     method: "POST",
     path: `${base}/batch`,
-    headers: { "content-type": "application/json", "kvorum-bulk": "1" },
+    headers: { "content-type": "application/json", "kvorum-bulk": "1", ...copyHeaders },
     body: Buffer.from(JSON.stringify({ ops })),
     rebuild: () => ({ body: Buffer.from(JSON.stringify({ ops: opsOf() })) }),
     harmless: true,
@@ -271,7 +273,8 @@ export async function runBatch(
 
 function singlePut(base: string, row: Row, nowMs: number): Request {
   const { key, value, contentType, ifRevision } = row;
-  const headers: Record<string, string> = contentType === undefined ? {} : { "content-type": contentType };
+  const headers: Record<string, string> = { ...copyHeaders };
+  if (contentType !== undefined) headers["content-type"] = contentType;
   if (ifRevision === 0) headers["if-none-match"] = "*";
   else if (ifRevision !== undefined) headers["if-match"] = `"${ifRevision}"`;
   const query = { key: bytesOf(key), ttl: ttlOf(row, nowMs) };

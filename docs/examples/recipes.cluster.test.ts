@@ -38,9 +38,10 @@ async function outage(): Promise<void> {
   for (const node of cluster.nodes) await node.start();
 }
 
-/** Stores a value that the default codec rejects, as a program in another language can. */
+/** Stores a value that the default codec rejects, as the restore of a backup can. */
 async function putInvalid(key: string): Promise<void> {
-  const request = { method: "PUT", headers: { "content-type": "application/json" }, body: "{" };
+  const headers = { "content-type": "application/json", "kvorum-copy": "1" };
+  const request = { method: "PUT", headers, body: "{" };
   const { status } = await cluster.fetch(
     `${cluster.nodes[0]?.url}/v1/kv/${encodeURIComponent(key)}`,
     request,

@@ -1,7 +1,8 @@
 /** Responses to single-key requests, non-JSON bodies, and the error format. */
 export const dataSchemas = {
   Value: {
-    description: "The value, with the Content-Type that it was written with",
+    description:
+      "The value, with the Content-Type that it was written with. A write under a type that ends in `/json` or `+json` must be valid JSON in UTF-8",
     type: "string",
     contentMediaType: "*/*",
   },

@@ -8,8 +8,7 @@ import { file, idempotencyId, json } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { exitCodeOf, exitCodes } from "../../exit-codes.ts";
-import { plainText, resultText } from "../../output/values.ts";
-import { isJson, isJsonType } from "./declared-json.ts";
+import { resultText } from "../../output/values.ts";
 import { openInput, readAll } from "./input.ts";
 
 /** `kvorum batch`: prints each operation's result or error in order, and exits with the most severe code. */
@@ -44,29 +43,16 @@ async function send(context: Context, resource: string): Promise<Document> {
 
 /**
  * Reads the JSON document as UTF-8.
- * @throws UsageError for a syntax error, also in a value that is declared as JSON, before anything is sent
+ * @throws UsageError for a syntax error, before anything is sent
  */
 async function readDocument(context: Context): Promise<Uint8Array> {
   const input = openInput(context, context.values.get(file));
   try {
     const text = decodeText(input.name, await readAll(input));
-    checkValues(input.name, asDocument(parseSavedJson(input.name, text)));
+    parseSavedJson(input.name, text);
     return Buffer.from(text);
   } catch (error) {
     throw error instanceof TextError ? new UsageError(error.message) : error;
-  }
-}
-
-/** @throws UsageError */
-function checkValues(name: string, document: Document): void {
-  for (const { put } of ["ops", "then", "else"].flatMap((list) => documentsOf(document[list]))) {
-    const { key, value, content_type: type } = asDocument(put);
-    // The server names any other mistake.
-    const isBytes = typeof value === "string" || typeof asDocument(value)["base64"] === "string";
-    if (isBytes && typeof type === "string" && isJsonType(type) && !isJson(value))
-      throw new UsageError(
-        `${name}: the value of the key "${plainText(key)}" is not valid JSON: correct it, or change its content_type`,
-      );
   }
 }
 

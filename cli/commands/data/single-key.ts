@@ -9,7 +9,6 @@ import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 import { resultText } from "../../output/values.ts";
-import { isJson, isJsonType } from "./declared-json.ts";
 import { readValue } from "./input.ts";
 import { finishPurge } from "./key-purge.ts";
 
@@ -35,12 +34,6 @@ export const get: Run = async (context) => {
 export const put: Run = async (context) => {
   const type = context.values.get(contentType);
   const body = await readValue(context, context.args[1]);
-  if (isJsonType(type) && !isJson(body))
-    throw new UsageError(
-      "put: the value is not valid JSON in UTF-8: correct it, or store it with --content-type text/plain",
-    );
-  if (type === undefined && startsLikeJson(body) && !isJson(body))
-    context.io.err("kvorum: warning: the value starts like JSON, but is none; it is stored as bytes\n");
   return write(context, {
     method: "PUT",
     query: { lease: context.values.get(lease) },
@@ -48,10 +41,6 @@ export const put: Run = async (context) => {
     ...(type === undefined ? {} : { headers: { "content-type": type } }),
   });
 };
-
-function startsLikeJson(value: Uint8Array): boolean {
-  return /^\s*(\{|\[\s*[^a-z\s])/i.test(new TextDecoder().decode(value));
-}
 
 /** `kvorum del KEY`. Deleting an absent key succeeds. */
 export async function deleteKey(context: Context, purges: boolean): Promise<number> {

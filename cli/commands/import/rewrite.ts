@@ -1,10 +1,10 @@
 /** Applies `--prefix` and `--content-type` to the rows of any source, and checks their JSON. @module */
-import { byteLength, type JsonBytes, jsonBytesOf, type Row } from "#backup";
-import { contentTypeBytesMax, keyBytesMax } from "#proto";
+import { isUtf8 } from "node:buffer";
+import { byteLength, jsonBytesOf, type Row } from "#backup";
+import { contentTypeBytesMax, isJson, isJsonType, keyBytesMax } from "#proto";
 import { plural, TextError } from "#runtime";
 import { type Setting, UsageError, type Values } from "../../args/setting.ts";
 import { bytesOf } from "../../output/values.ts";
-import { isJson, isJsonType } from "../data/declared-json.ts";
 import { contentType, keyPrefix } from "./flags.ts";
 import { excerpt, type Notes, type NumberedRow, placeOf, type Source } from "./source.ts";
 
@@ -31,10 +31,8 @@ export function rewriteOf(values: Values, notes: Notes): Rewrite {
 
 export function rewritten(source: Source, { prefix, type }: Rewrite, notes: Notes): Source {
   const prefixed = prefix === undefined ? source : { ...source, rows: withPrefix(source, prefix) };
-  const checked = notes.allows("invalid_json")
-    ? prefixed
-    : { ...source, rows: withValidJson(prefixed, type) };
-  return type === undefined ? checked : { ...source, rows: withType(checked, type, notes) };
+  const typed = type === undefined ? prefixed : { ...source, rows: withType(prefixed, type, notes) };
+  return notes.allows("invalid_json") ? typed : { ...source, rows: withValidJson(typed) };
 }
 
 /**
@@ -65,13 +63,14 @@ async function* withPrefix(source: Source, prefix: string): AsyncIterable<Number
   }
 }
 
-/** @throws TextError for a value that its own type or `--content-type` declares as JSON, and that is none */
-async function* withValidJson(source: Source, type: string | undefined): AsyncIterable<NumberedRow> {
+/**
+ * Applies the router's check of JSON in advance, so that an import with one bad value writes nothing.
+ * @throws TextError
+ */
+async function* withValidJson(source: Source): AsyncIterable<NumberedRow> {
   for await (const numbered of source.rows) {
-    const { key, value, contentType: own = "" } = numbered.row;
-    const takesType = type !== undefined && (source.hasDefaultTypes === true || untyped.test(own));
-    const isFolder = value === "" && typeof key === "string" && key.endsWith("/");
-    if (isJsonType(takesType ? type : own) && !(takesType && isFolder) && !isJson(value))
+    const { key, value, contentType = "" } = numbered.row;
+    if (isJsonType(contentType) && !isJson(bytesOf(value)))
       throw new TextError(
         placeOf(source, numbered.number),
         undefined,
@@ -83,13 +82,13 @@ async function* withValidJson(source: Source, type: string | undefined): AsyncIt
 
 /** A value that is not of the type keeps its own, because a client could not read it otherwise. */
 async function* withType(source: Source, type: string, notes: Notes): AsyncIterable<NumberedRow> {
-  const fits = checkOf(type);
+  const fits = checkOf(type, notes.allows("invalid_json"));
   let firstMisfit: Row | undefined;
   let misfits = 0;
   for await (const { number, row } of source.rows) {
     const own = source.hasDefaultTypes ? "" : (row.contentType ?? "");
     if (!untyped.test(own)) yield { number, row };
-    else if (fits(row.value)) {
+    else if (fits(row)) {
       const contentType = type + own.replace(untyped, "");
       if (contentType.length > contentTypeBytesMax)
         throw new TextError(
@@ -106,19 +105,21 @@ async function* withType(source: Source, type: string, notes: Notes): AsyncItera
   }
   if (firstMisfit === undefined) return;
   notes.warn(
-    `--content-type does not apply to ${plural(misfits, "value")} that ${misfits === 1 ? "is" : "are"} not ${fits === isJson ? "JSON" : "UTF-8"}, first that of "${excerpt(firstMisfit.key)}"`,
+    `--content-type does not apply to ${plural(misfits, "value")} that ${misfits === 1 ? "is" : "are"} not ${isJsonType(type) ? "JSON" : "UTF-8"}, first that of "${excerpt(firstMisfit.key)}"`,
   );
 }
 
-/** The types are distinguished as by the client's default codec. */
-function checkOf(type: string): (value: JsonBytes) => boolean {
-  if (isJsonType(type)) return isJson;
-  const isUtf8 = type.startsWith("text/") && !/charset=(?!"?utf-?8)/i.test(type);
-  return (value) => !isUtf8 || textOf(value) !== undefined;
+/**
+ * The test for the rows that get the type. Invalid JSON gets it unless that is allowed, so that
+ * `withValidJson` rejects it; the empty value of a folder never does.
+ */
+function checkOf(type: string, allowsInvalidJson: boolean): (row: Row) => boolean {
+  if (isJsonType(type))
+    return allowsInvalidJson ? ({ value }) => isJson(bytesOf(value)) : (row) => !isFolder(row);
+  const needsUtf8 = type.startsWith("text/") && !/charset=(?!"?utf-?8)/i.test(type);
+  return ({ value }) => !needsUtf8 || typeof value === "string" || isUtf8(bytesOf(value));
 }
 
-/** @returns undefined if the bytes are not UTF-8 */
-function textOf(value: JsonBytes): string | undefined {
-  const decoded = typeof value === "string" ? value : jsonBytesOf(bytesOf(value));
-  return typeof decoded === "string" ? decoded : undefined;
+function isFolder({ key, value }: Row): boolean {
+  return value === "" && typeof key === "string" && key.endsWith("/");
 }

@@ -22,6 +22,7 @@ export const keyResources = {
         "Kvorum-Idempotency-Scope",
         "Kvorum-Session",
         "Kvorum-Action",
+        "Kvorum-Copy",
       ],
       body: "Value",
       responses: { 200: "Written" },

@@ -302,6 +302,8 @@ export const requestHeaders = {
   "Kvorum-Cluster": "On any request: the id of the cluster that may serve it, also after a recovery",
   "Kvorum-Commit-Of":
     "For client libraries, with an Idempotency-Key for each attempt: the idempotency key of a read-modify-write that this transaction attempts to commit. At most one attempt commits, and one that fails leaves this key unused",
+  "Kvorum-Copy":
+    "`1` says that the values are copies of stored ones, as in a restore. They are written even if they are not valid JSON under a JSON content type",
   "Kvorum-Idempotency-Scope":
     "The percent-encoded prefix of a view, or any other text. Transactions with one Idempotency-Key and different scopes are independent, as are writes to different keys with Kvorum-Attempt",
   "Kvorum-Heartbeat":

@@ -12,6 +12,7 @@ import type { Exchange } from "../server/exchange.ts";
 import { rejectConditions } from "./conditions.ts";
 import { type DataRequest, defaultContentType, readRequest } from "./data-request.ts";
 import { type Format, formatOfBody, formatOfResponse } from "./formats.ts";
+import { checkJsonValue, copiesValues } from "./json-value.ts";
 import { isObject, OperationFields } from "./operation-fields.ts";
 
 export type OperationName = keyof typeof apiSchemas.DataOperation.properties;
@@ -29,6 +30,8 @@ const batchFields = fieldsBy((field) => field !== "keyspace");
 export interface OperationRules {
   readonly permissions: Permissions;
   readonly valueBytesMax: number;
+  /** The values are copies of stored ones, so invalid JSON is accepted. */
+  readonly isCopy?: boolean;
 }
 
 /** A batch or transaction request whose body has not been parsed yet. */
@@ -53,7 +56,7 @@ export function readOperationsRequest(
   rejectConditions(exchange.headers);
   const own = formatOfBody(exchange);
   const format = formatOfResponse(exchange, own);
-  const rules = { permissions, valueBytesMax };
+  const rules = { permissions, valueBytesMax, isCopy: copiesValues(exchange) };
   return { keyspace, permissions, query, timeoutMs, format, rules, parse: () => own.parse(body) };
 }
 
@@ -140,12 +143,14 @@ function readCondition(fields: OperationFields): Condition | undefined {
 }
 
 /**
- * Checks that the permissions allow the operation and that its value is within the size limit.
+ * Checks that the permissions allow the operation, and that its value fits the size limit and its type.
  * @throws Problem
  */
-export function checkOp(op: TxnOp, { permissions, valueBytesMax }: OperationRules): void {
+export function checkOp(op: TxnOp, { permissions, valueBytesMax, isCopy }: OperationRules): void {
   authorise(permissions, op.kind === "get" ? "read" : "write", op.key);
-  if (op.kind === "put" && op.value.length > valueBytesMax) {
+  if (op.kind !== "put") return;
+  if (op.value.length > valueBytesMax) {
     throw new Problem("value_too_large", `a value can have at most ${valueBytesMax} bytes`);
   }
+  if (!isCopy) checkJsonValue(op.value, op.contentType);
 }

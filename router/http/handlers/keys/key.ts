@@ -7,6 +7,7 @@ import { jsonOfBytes } from "../../request/byte-values.ts";
 import { parseConditions, parseWriteConditions } from "../../request/conditions.ts";
 import { type KeyedRequest, readContentType, readFreshness, readKeyed } from "../../request/data-request.ts";
 import { readWriteKey } from "../../request/key-owner.ts";
+import { checkJsonValue, copiesValues } from "../../request/json-value.ts";
 import { readLeaseId } from "../../request/lease-id.ts";
 import { acceptsParts } from "../../request/switches.ts";
 import { readWriteIdentity } from "../../request/write-identity.ts";
@@ -57,6 +58,7 @@ export class KeyHandlers {
     const { permissions, key, query } = request;
     authorise(permissions, "write", key);
     const contentType = readContentType(exchange);
+    if (!copiesValues(exchange)) checkJsonValue(value, contentType);
     const ttlMs = query.take("ttl");
     const lease = query.take("lease");
     const keepsTtl = query.take("keep_ttl") === true;
