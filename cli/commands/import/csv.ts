@@ -2,6 +2,7 @@
 import { pipeline } from "node:stream";
 import { CsvError, type Options, parse } from "csv-parse";
 import { parse as parseAll } from "csv-parse/sync";
+import { plural, TextError } from "#runtime";
 import { UsageError, type Values } from "../../args/setting.ts";
 import {
   columns,
@@ -13,7 +14,7 @@ import {
   skippedMax,
   valueColumn,
 } from "./flags.ts";
-import { lineBreak, QuoteCheck } from "./quotes.ts";
+import { consistsOfRows, isMisquoted, lineBreak } from "./quotes.ts";
 import { type Notes, type NumberedRow, Position, type Source, type TextInput } from "./source.ts";
 import { findColumn, type Layout, Table } from "./table.ts";
 
@@ -21,6 +22,8 @@ const delimiters = [",", ";", "\t", "|"];
 /** The first line with which Excel is told a file's delimiter. */
 const declaration = /^sep=([^\r\n"])[\r\n]/;
 const filled = /[^\s,;|]/;
+const quoteRemedy =
+  "put the whole cell in quotes, and double each quote inside it; if all quotes are text, pass --quoting none";
 
 /** What the user or the file has said about the syntax. */
 interface Syntax {
@@ -56,26 +59,33 @@ async function* rowsOf(
   const declarationLines = declared === undefined ? 0 : 1;
   const headLines = head.split(lineBreak).slice(declarationLines);
   const hasHeader = layout.names === undefined;
-  const titleLines = values.get(skipLines) ?? (hasHeader ? titleLinesOf(headLines, syntax, layout.key) : 0);
-  const skippedLines = declarationLines + titleLines;
+  const titleLines =
+    values.get(skipLines) ?? (hasHeader ? titleLinesOf(name, headLines, syntax, layout.key) : 0);
   const position = new Position(name, "row", titleLines + 1);
   const tableLines = headLines.slice(titleLines);
-  if (hasHeader) rejectTitle(tableLines, syntax, layout.key, position);
   for (const line of headLines.slice(0, titleLines)) if (filled.test(line)) notes.leaveOut("title");
   const delimiter = detectDelimiter(tableLines.join("\n"), syntax, layout, position);
   const isPadded = hasHeader && hasPadding(tableLines.find((line) => filled.test(line)) ?? "", delimiter);
-  const parser = parse({ ...dialect(delimiter, syntax), trim: isPadded });
-  const text = position.limit(withoutLines(chunks, skippedLines));
+  const parser = parse({ ...dialect(delimiter, syntax), trim: isPadded, raw: true });
+  const text = position.limit(withoutLines(chunks, declarationLines + titleLines));
   // The iteration throws the error that the callback receives.
-  const records: AsyncIterable<string[]> = pipeline(text, parser, () => {});
-  const quotes =
-    values.get(quoting) === undefined
-      ? new QuoteCheck(name, delimiter, isPadded, skippedLines + 1)
-      : undefined;
+  const records: AsyncIterable<{ record: string[]; raw: string }> = pipeline(text, parser, () => {});
   const table = new Table(layout, position, notes);
+  let multilineCells = 0;
+  let firstMultilineRow: number | undefined;
   try {
-    for await (const cells of records) {
-      quotes?.check(cells, table.keyAt);
+    for await (const { record: cells, raw } of records) {
+      for (const [at, cell] of cells.entries()) {
+        if (syntax.hasQuotes && isMisquoted(cell, raw))
+          throw position.error(`a quote is misplaced: ${quoteRemedy}`);
+        if (!lineBreak.test(cell)) continue;
+        if (values.get(quoting) === undefined && consistsOfRows(cells, at, delimiter, isPadded))
+          throw position.error(
+            `quotes join lines that are complete rows into cell ${at + 1}: pass --quoting none if quotes are text, or --quoting rfc4180 if they enclose cells`,
+          );
+        multilineCells += 1;
+        firstMultilineRow ??= position.number;
+      }
       const row = table.add(cells);
       if (row !== undefined) yield row;
       position.advance();
@@ -84,13 +94,14 @@ async function* rowsOf(
     if (!(error instanceof CsvError)) throw error;
     // The parser's own message quotes the cell, which may be a secret.
     const cause = error.code === "CSV_QUOTE_NOT_CLOSED" ? "a quote is never closed" : "a quote is misplaced";
-    throw position.error(
-      `${cause}: put the whole cell in quotes, and double each quote inside it; if all quotes are text, pass --quoting none`,
-      titleLines + parser.info.records + 1,
-    );
+    throw position.error(`${cause}: ${quoteRemedy}`, titleLines + parser.info.records + 1);
   }
   const last = table.end();
   if (last !== undefined) yield last;
+  if (multilineCells > 0)
+    notes.log(
+      `${plural(multilineCells, "cell spans", "cells span")} lines, first in row ${firstMultilineRow}`,
+    );
 }
 
 function dialect(delimiter: string, { hasQuotes }: Syntax): Options {
@@ -99,8 +110,8 @@ function dialect(delimiter: string, { hasQuotes }: Syntax): Options {
     quote: hasQuotes,
     record_delimiter: ["\r\n", "\n", "\r"],
     relax_column_count: true,
-    // Spreadsheets quote the cells of TSV, but most other programs write quotes as they are.
-    relax_quotes: delimiter === "\t",
+    // A quote that does not start its cell is text, as in `27" monitor`.
+    relax_quotes: true,
   };
 }
 
@@ -130,43 +141,24 @@ async function* withoutLines(chunks: AsyncIterable<string>, count: number): Asyn
   }
 }
 
-/** @returns the first line that has the key column; undefined if none has, or the first row is the header */
-function findHeader(
-  lines: readonly string[],
-  syntax: Syntax,
-  key: string,
-): { readonly at: number; readonly delimiter: string } | undefined {
-  const delimiterOf = (text: string): string | undefined =>
-    syntax.delimiters.find((delimiter) => findColumn(firstRow(text, delimiter, syntax), key) >= 0);
-  if (delimiterOf(lines.join("\n")) !== undefined) return undefined;
-  for (const [at, line] of lines.slice(0, skippedMax + 1).entries()) {
-    const delimiter = delimiterOf(line);
-    if (delimiter !== undefined) return { at, delimiter };
-  }
-  return undefined;
-}
-
-/** The number of lines above the header, if each fills at most half of its columns; otherwise 0. */
-function titleLinesOf(lines: readonly string[], syntax: Syntax, key: string): number {
-  const header = findHeader(lines, syntax, key);
-  if (header === undefined) return 0;
-  const { at, delimiter } = header;
-  const cellsIn = (line = ""): number => line.split(delimiter).filter((cell) => cell.trim() !== "").length;
-  return lines.slice(0, at).every((line) => 2 * cellsIn(line) <= cellsIn(lines[at])) ? at : 0;
-}
-
 /**
- * Fuller rows above a header are never skipped unasked, because the "header" may be a row of data that
- * contains the name of the key column.
- * @throws TextError if the first row lacks the key column, and a later line has it
+ * Counts the lines above the header, which is the first row that has the key column.
+ * @throws TextError if one fills more than half of the columns, because it may be data
  */
-function rejectTitle(lines: readonly string[], syntax: Syntax, key: string, position: Position): void {
-  const { at = 0 } = findHeader(lines.slice(0, skippedMax + 2 - position.number), syntax, key) ?? {};
-  if (at === 0) return;
-  const header = position.number + at;
-  throw position.error(
-    `no column "${key}", but row ${header} has one: if that is the header, pass --skip-lines ${header - 1}`,
-  );
+function titleLinesOf(name: string, lines: readonly string[], syntax: Syntax, key: string): number {
+  const countFilled = (cells: readonly string[]): number => cells.filter((cell) => cell.trim() !== "").length;
+  for (const [at, line] of lines.slice(0, skippedMax + 1).entries()) {
+    if (!filled.test(line)) continue;
+    for (const delimiter of syntax.delimiters) {
+      const header = firstRow(lines.slice(at).join("\n"), delimiter, syntax);
+      if (findColumn(header, key) < 0) continue;
+      const title = lines.slice(0, at);
+      if (title.every((text) => 2 * countFilled(text.split(delimiter)) <= countFilled(header))) return at;
+      const remedy = `if that is the header, pass --skip-lines ${at}`;
+      throw new TextError(name, 1, `no column "${key}", but row ${at + 1} has one: ${remedy}`);
+    }
+  }
+  return 0;
 }
 
 /** The delimiter with which the first row has the key column, or as many cells as `--columns` has names. */
@@ -177,13 +169,15 @@ function detectDelimiter(head: string, syntax: Syntax, { key, names }: Layout, p
   const fitting = splits.filter(({ cells }) =>
     names === undefined ? findColumn(cells, key) >= 0 : cells.length === names.length,
   );
-  if (fitting.length > 1) {
+  // A delimiter that cuts a quoted cell in two leaves an odd number of quotes in each half.
+  const whole = fitting.filter(({ cells }) => cells.every((cell) => cell.split('"').length % 2 === 1));
+  if (fitting.length > 1 && whole.length !== 1) {
     const choices = fitting.map(({ delimiter }) => JSON.stringify(delimiter)).join(" or ");
     throw position.error(
       `the delimiter could be ${choices}: pass --format tsv, or add a first line such as sep=;`,
     );
   }
-  return (fitting[0] ?? splits[0])?.delimiter ?? syntax.delimiters[0] ?? ",";
+  return (whole[0] ?? fitting[0] ?? splits[0])?.delimiter ?? syntax.delimiters[0] ?? ",";
 }
 
 /** @returns no cells if the row is invalid with this delimiter */

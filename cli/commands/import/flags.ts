@@ -3,7 +3,16 @@ import { choiceSetting, integerSetting, listSetting, type Setting, textSetting }
 const formats = ["kvorum", "consul", "etcd", "csv", "tsv"] as const;
 export type Format = (typeof formats)[number];
 /** What stops an import, unless `--allow` names it. */
-const risks = ["repeats", "invalid_json", "padded_keys", "empty", "merge", "long_ttl", "incomplete"] as const;
+const risks = [
+  "repeats",
+  "invalid_json",
+  "padded_keys",
+  "column_names",
+  "empty",
+  "merge",
+  "long_ttl",
+  "incomplete",
+] as const;
 export type Risk = (typeof risks)[number];
 /** Limit of the lines of a title, and of the rows of a footer, which wait in memory. */
 export const skippedMax = 100;
@@ -52,7 +61,7 @@ export const quoting: Setting<"rfc4180" | "none"> = choiceSetting(
   {
     flag: "quoting",
     value: "STYLE",
-    help: "rfc4180: quotes enclose cells; none: quotes are text (default: rfc4180, with a check for stray quotes)",
+    help: "rfc4180: quotes enclose cells; none: quotes are text (default: rfc4180, but no cell may consist of complete rows)",
   },
   ["rfc4180", "none"],
 );
@@ -65,7 +74,7 @@ export const skipFooter: Setting<number> = integerSetting(
   {
     flag: "skip-footer",
     value: "N",
-    help: "skip the last N rows of a table, such as totals; 0 imports a row that looks like totals",
+    help: "skip the last N rows of a table, such as totals; 0 imports a last row that starts with Total",
   },
   0,
   skippedMax,

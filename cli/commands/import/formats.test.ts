@@ -107,18 +107,19 @@ it.each([
   ["an address", 'id,name\na,"Main St, 4\nTown, State"', pairs, { a: "Main St, 4\nTown, State" }],
   ["an address before its key", 'name,id\n"St, 4\nTown",a', pairs, { a: "St, 4\nTown" }],
   ["a letter", 'id,name\na,"Dear Ann,\n\nThanks,\nBob"', pairs, { a: "Dear Ann,\n\nThanks,\nBob" }],
-  ["a last comma", 'id,name\na,"Thank you.\nBest regards,"', pairs, { a: "Thank you.\nBest regards," }],
-  ["an amount", 'id,name\na,"Thanks.\nTotal: $1,200"', pairs, { a: "Thanks.\nTotal: $1,200" }],
+  ["an address of two lines", 'id,name\na,"4 Main St\nTown, IL"', pairs, { a: "4 Main St\nTown, IL" }],
+  ["a last line break", 'id,name\na,"text\n"', pairs, { a: "text\n" }],
+  ["a bare quote beside a quoted cell", 'id,name,x\n1,27" monitor,"a,b"', pairs, { 1: '27" monitor' }],
+  ["a cell that starts with a quoted word", 'id,name\n1,"Big" screen', pairs, { 1: '"Big" screen' }],
+  ["quotes around a whole text", 'id,name\n1,"""Big"""', pairs, { 1: '"Big"' }],
+  ["another delimiter in a quoted cell", '1,"a;b"', `${pairs} --columns id,name`, { 1: "a;b" }],
+  ["rows that have one name of a column", "id,name\nname,Ada\nid,7", pairs, { name: "Ada", id: "7" }],
+  ["confirmed names of columns", "id,name\nname,id", `${pairs} --allow column_names`, { name: "id" }],
+  ["joined files with byte order marks", '\ufeff"name","id"\na,1\n'.repeat(2), pairs, { 1: "a" }],
+  ["any other row as data", "id,name\nTotal,5\n1,5\ntotal,", pairs, { Total: "5", 1: "5", total: "" }],
   ["lines of JSON", 'id,name\na,"[\n1,\n2,\n3,\n4\n]"', pairs, { a: "[\n1,\n2,\n3,\n4\n]" }],
-  ["a line that starts with no numeric key", 'id,name\n1,"tags\nred,blue"', pairs, { 1: "tags\nred,blue" }],
   ["the last of a key's rows", "id,name\n1,a\n1,b\n1,c", `${pairs} --allow repeats`, { 1: "c" }],
   ["rows that differ in an unused column", "id,name,x\n1,a,2\n1,a,3", pairs, { 1: "a" }],
-  [
-    "a last key with a space, like an earlier one",
-    "id,name\nSan Jose,1\nNew York,",
-    pairs,
-    { "San Jose": "1", "New York": "" },
-  ],
   ["an unknown field that is null", '{"key":"a","value":"1","expires_at":null}', "", { a: "1" }],
   ["a spreadsheet's TSV cell with a line break", 'id\tname\n1\t"a\nb"', pairs, { 1: "a\nb" }],
   ["a title below Excel's declaration", "sep=:\nUsers\nid:name\n1:a", `${pairs} --skip-lines 1`, { 1: "a" }],
@@ -156,6 +157,12 @@ it.each([
     "",
     { a: "true", b: "2" },
   ],
+  [
+    "an array whose values could be base64",
+    '[{"key":"a","value":"dark"},{"key":"b","value":"8080"},{"key":"c","value":"true"}]',
+    "",
+    { a: "dark", b: "8080", c: "true" },
+  ],
   ["an array that is declared as plain", '[{"key":"a","value":"blue"}]', "--format kvorum", { a: "blue" }],
   ["a table without a header", "1|a", `${pairs} --columns id,name`, { 1: "a" }],
 ])("reads %s", async (_, input, flags, expected) => {
@@ -168,7 +175,7 @@ const manyRows = `id,name\n${Array.from({ length: 1_500 }, (_, i) => `${i},a\n`)
 it.each([
   ["pass --format consul to decode it", consulLine, ""],
   ["pass --format etcd to decode it", etcdLines, ""],
-  ["cannot tell whether this JSON is in base64", '[{"key":"a","value":"MQ=="}]', ""],
+  ["pass --format consul to decode it", '{"Key":"a","Flags":0,"Value":"red"}', ""],
   ["has the fields of --format etcd", etcd, "--format consul"],
   ['record 2: "value" is not base64', consul.replace("Ymx1ZQ==", "red"), ""],
   ['"flags" must be an integer', consul.replace("551615", "552000"), ""],
@@ -195,14 +202,16 @@ it.each([
   ["column 2 has a value, but no name", "id,\n1,2", "--key-column id"],
   ["the delimiter could be", "1,5;a", `${pairs} --columns id,name`],
   ["row 1502: has 3 cells", `${manyRows}x,y,z`, pairs],
-  ["line 2: quotes join lines 2-4 into one row", strayQuotes, pairs],
-  ["line 4: quotes join lines 4-5", 'id\tname\n1\t"a\nb"\n"7\ta\n8"\tb', pairs],
-  ["line 2: quotes join lines 2-4", strayQuotes.replaceAll("\t", ","), pairs],
-  ["line 4: quotes join lines 4-5", 'id,name\n1,"Main St\nTown, State"\n7,"Big\n8,27"', pairs],
-  ["line 2: quotes join lines 2-3", 'id,name,size\n7,"Big, x\n8,27", y', pairs],
-  ["line 2: quotes join lines 2-3", 'id,name\na,"Big\nb,27"', pairs],
-  ["line 2: quotes join lines 2-3", 'id,name\n7,"Big\n8,270"', pairs],
-  ["line 2: quotes join lines 2-5", 'id,name\n7,"Big\n8,a\n9,b\nwide"', pairs],
+  ["row 2: quotes join lines that are complete rows into cell 2", strayQuotes, pairs],
+  ["row 2: quotes join", 'id,name,price\nA,"Phone,999\nB,Cable,5\nC,Monitor 27",300', pairs],
+  ["row 3: quotes join", 'id\tname\n1\t"a\nb"\n"7\ta\n8"\tb', pairs],
+  ["row 3: quotes join", 'id,name\n1,"Main St\nTown, State"\n7,"Big\n8,27"', pairs],
+  ["row 2: quotes join", 'id;name\r\na;"Big, red\r\n\r\nb;27"', pairs],
+  ["row 2: a quote is misplaced", 'id,name\n7,"Big\nwide\n8,27" monitor', pairs],
+  ["row 2: a quote is misplaced", 'id,name\n7,"say \\"hi\\""', pairs],
+  ["row 2: a quote is misplaced", 'id,name\n7,"a ""b"" c" d', pairs],
+  ["row 3: has the names of columns, but differs", "id,name\n7,Ada\nname,id\nBo,8", pairs],
+  ["row 3: has the names of columns", "id,name,city\n7,Ada,Rome\nID,Email,Name\n8,b@c,Bo", pairs],
   ['row 3: the key "1" is also in row 2, with other contents', "id,name\n1,a\n1,b", pairs],
   ["pass --allow repeats", ndjson({ key: { base64: "YQ==" }, value: "1" }, { key: "a", value: "2" }), ""],
   ["also in line 1", ndjson({ key: "a", value: "1", ttl: "1h" }, { key: "a", value: "1" }), ""],
@@ -219,23 +228,15 @@ it.each([
     "",
   ],
   ["pass --allow invalid_json", "id,name\n1,[]\n2,a", `${pairs} --content-type application/json`],
-  ['row 3: "Subtotal" looks like a row of totals: remove it', "id,name\n1,5\nSubtotal,5\n2,1", pairs],
-  ['row 3: "total" looks like a row of totals', "id,name\n1,5\ntotal,5", pairs],
-  ['row 3: "Printed today" looks like a note', "id,name\n1,a\nPrinted today,", pairs],
-  ["line 1: quotes join lines 1-2", 'id\t"name\n7\t27"\n8\ta', "--key-column id"],
+  ["row 1: quotes join", 'id\t"name\n7\t27"\n8\ta', "--key-column id"],
   ["pass --quoting none", 'id\tname\n7\t"Big screen\n8\tcable', pairs],
   ["row 3 has one: if that is the header, pass --skip-lines 2", report.replace(",", ";"), pairs],
-  [
-    "row 3 has one: if that is the header, pass --skip-lines 2",
-    `A${report.replace("\r\n\r", "\r\nb\r")}`,
-    `${pairs} --skip-lines 1`,
-  ],
   [
     "row 6: has 1 cell, but the table has 2 columns; if this last row is not data, pass --skip-footer 1",
     report.replace("Total", "2"),
     `${pairs} --skip-lines 2`,
   ],
-  ['row 3: "Total" looks like a row of totals: pass --skip-footer 1', "id,name\n1,5\nTotal,5\n,\n", pairs],
+  ['row 3: the last row starts with "Total": pass --skip-footer 1', "id,name\n1,5\nTotal,5\n,\n", pairs],
   ['"id" is empty; if this last row is not data', "name,id\na,1\nSumme,", pairs],
   ["--encoding windows-1252", latin1("id,name\njos\xe9,a"), pairs],
   ["--encoding windows-1252", latin1('{"key":"\xe9","value":""}'), ""],
@@ -250,7 +251,7 @@ it.each([
   ["record 2: only some records", '[{"key":"a","value":"x"},{"key":"b","flags":0,"value":""}]', ""],
   ["pass --skip-fields expires_at", '[{"key":"a","value":"x","expires_at":1}]', ""],
   ['row 2: the key "1 " has white space', "id,name\n1 ,a", pairs],
-  ["line 2: quotes join lines 2-3", 'id, name\n7, "Big\n8, 27"', pairs],
+  ["row 2: quotes join", 'id, name\n7, "Big\n8, 27"', pairs],
   ["has 4097 bytes, but the limit is 4096", ndjson({ key: "k".repeat(4_095), value: "" }), "--prefix a/"],
   ["longer than the limit of 128 characters", consul, `--content-type text/${"x".repeat(120)}`],
   ["row 2: a quote is never closed", 'id,name\n1,"a\n2,b', pairs],
@@ -267,6 +268,17 @@ it.each([
 ])("limits a record of %s", async (_, start, flags) => {
   const { err } = await importing(start.padEnd(27 * 2 ** 20, "x"), flags, { chunkBytes: 2 ** 16 });
   expect(err).toContain("longer than the limit of 24 MiB");
+});
+
+it.each([
+  ndjson({ key: "a", value: "aGk=", base64: true }),
+  '[{"key":"a","value":"hi","base64":false},{"key":"b","value":"aGk=","base64":true}]',
+  ndjson({ key: "a", value: "6869", encoding: "hex" }),
+  ndjson({ key: "a", value: "aGk=", format: "base64" }),
+])("R131: gives no advice that would store the encoded text of %s", async (input) => {
+  const { code, err } = await importing(input);
+  expect([code, err.includes("--skip-fields")]).toEqual([1, false]);
+  expect(err).toContain('"value":{"base64":');
 });
 
 it("--stream names the rows that it wrote before a bad one", async () => {
@@ -288,9 +300,7 @@ it("counts what it leaves out", async () => {
 
 it.each([
   ["5 records have the key of an earlier one", consul + consul, ""],
-  ['row 3 looks like a row of totals, but becomes the key "total"', "id,name\na,1\ntotal,1", pairs],
-  ['row 2 looks like a row of totals, but becomes the key "Subtotal"', "id,name\nSubtotal,1\na,1", pairs],
-  ["looks like UTF-8", "id,name\né,a", `${pairs} --encoding windows-1252`],
+  ["2 cells span lines, first in row 3", 'id,name\n1,a\n2,"a\nb"\n3,"c\r\nd"', pairs],
 ])("imports, and warns: %s", async (warning, input, flags) => {
   expect(await importing(input, flags)).toMatchObject({ code: 0, err: expect.stringContaining(warning) });
 });

@@ -28,8 +28,6 @@ export async function openSource(context: Context, clock: Timers, notes: Notes):
   const { name } = input;
   const label = values.get(encoding);
   const head = decodeHead(name, input.head, label);
-  if (label !== undefined && isChangedUtf8(input.head, head))
-    notes.warn(`${name} looks like UTF-8, whose characters --encoding ${label} changes`);
   const text = { name, head, chunks: decodeChunks(name, input.chunks, label) };
   if (input.head.length < headBytes && head.trim() === "" && !notes.allows("empty"))
     throw new TextError(
@@ -51,13 +49,6 @@ export async function openSource(context: Context, clock: Timers, notes: Notes):
     clock,
     notes,
   );
-}
-
-/** Text in another encoding is almost never valid UTF-8, unless it is all ASCII. */
-function isChangedUtf8(head: Uint8Array, decoded: string): boolean {
-  // The head may end inside a character.
-  const text = new TextDecoder().decode(head, { stream: true });
-  return /\P{ASCII}/u.test(text) && !text.includes("\ufffd") && !text.startsWith(decoded);
 }
 
 async function openFile(context: Context, path: string | undefined): Promise<PeekedInput> {

@@ -127,17 +127,6 @@ export function listNames(names: readonly string[]): string {
 }
 
 /**
- * The cause for a JSON record that lacks its key or its value.
- * @param filter - the start of the jq filter that yields the records of the file
- */
-export function missingField(name: "key" | "value", record: object, filter = ""): string {
-  const fields = Object.keys(record);
-  const found = fields.length === 0 ? "" : ` among ${listNames(fields)}`;
-  const id = name === "key" ? "id" : "key";
-  return `"${name}" is missing${found}: to store each whole record under its "${id}", convert the file with jq -c '${filter}{key: (.${id} | tostring), value: .}'`;
-}
-
-/**
  * The cause for a JSON record with fields that the import would drop, such as an expiry under another name.
  * @param skipped - the fields of `--skip-fields`
  * @returns undefined if it has none, or only null in them
@@ -151,8 +140,12 @@ export function unknownFields(
     (name) => !known.includes(name) && !skipped.includes(name) && record[name] !== null,
   );
   if (names.length === 0) return undefined;
+  const unknown = `unknown field ${listNames(names)} (known: ${known.join(", ")})`;
+  // Without a field such as `base64: true` or `encoding: "hex"`, the encoded text would be stored.
+  if (names.some((name) => /base64|encod/i.test(name) || record[name] === "base64"))
+    return `${unknown}: write each encoded value as "value":{"base64":"…"}, and then remove the field`;
   const flag = `--skip-fields ${[...skipped, ...names.slice(0, listedMax).map(excerpt)].map(shellWord).join(",")}`;
-  return `unknown field ${listNames(names)} (known: ${known.join(", ")}): rename it, or pass ${flag} to import without it`;
+  return `${unknown}: rename it; or, if it affects neither the value nor its lifetime, pass ${flag}`;
 }
 
 /** Formats a key, a value or a name from the source for one line of a message. */

@@ -4,12 +4,10 @@ import { consulContentType, consulFlagsMax, consulKeyspace } from "#proto";
 import type { Document } from "../../api/documents.ts";
 import type { Format } from "./flags.ts";
 import { plainRowOf } from "./plain-record.ts";
-import { missingField, type Notes, type NumberedRow, type Position, unknownFields } from "./source.ts";
+import { type Notes, type NumberedRow, type Position, unknownFields } from "./source.ts";
 
 /** The keys without a value that an export of etcd may start with. */
 const valuelessMax = 10_000;
-/** The plain records at the start of a file whose values may all be valid base64. */
-const undecidedMax = 20;
 
 const consulFields = "Key Value Flags Session Namespace Partition LockIndex CreateIndex ModifyIndex".split(
   " ",
@@ -20,18 +18,11 @@ const storeFields = {
   etcd: ["key", "value", "lease", "version", "create_revision", "mod_revision"],
 };
 
-/** The store whose metadata a record has. */
+/** The store whose metadata a record has. These fields show that it is in base64; its value never does. */
 export function storeOf(record: Document): "consul" | "etcd" | undefined {
   if ("mod_revision" in record || "create_revision" in record) return "etcd";
   const flags = record["flags"] ?? record["Flags"];
   return typeof flags === "number" || typeof flags === "bigint" ? "consul" : undefined;
-}
-
-/** @returns undefined unless `text` is base64 as both stores write it; Node alone would decode any text */
-export function decodeBase64(text: unknown): Buffer | undefined {
-  if (typeof text !== "string") return undefined;
-  const bytes = Buffer.from(text, "base64");
-  return bytes.toString("base64") === text ? bytes : undefined;
 }
 
 export interface RecordOptions {
@@ -53,11 +44,6 @@ export class RecordDecoder {
   readonly #clock: Timers;
   /** Whether the file has plain records, which its first record shows. */
   #isPlain: boolean | undefined;
-  /**
-   * A filter may have removed a store's metadata from its export. Plain rows wait here until a value that is
-   * not base64 rules that out. Undefined from then on.
-   */
-  #undecided: NumberedRow[] | undefined;
   /** The partition and the namespace of the first Consul record. */
   #namespace: string | undefined;
   /**
@@ -68,7 +54,6 @@ export class RecordDecoder {
 
   constructor(position: Position, options: RecordOptions, clock: Timers, notes: Notes) {
     this.#clock = clock;
-    this.#undecided = options.format === "kvorum" ? undefined : [];
     this.#position = position;
     this.#options = options;
     this.#notes = notes;
@@ -106,28 +91,12 @@ export class RecordDecoder {
   /** Checks the end of the file. */
   end(): void {
     if (this.#valueless?.length) throw this.#keysOnly();
-    if (this.#undecided?.length) throw this.#ambiguous();
   }
 
   #plain(record: Document, text: string, isListed: boolean): readonly NumberedRow[] {
-    for (const name of ["key", "value"] as const)
-      if (record[name] === undefined)
-        throw this.#position.error(missingField(name, record, isListed ? ".[] | " : ""));
-    const row = plainRowOf(record, text, this.#options.skippedFields, this.#clock);
+    const row = plainRowOf(record, text, this.#options.skippedFields, this.#clock, isListed ? ".[] | " : "");
     if (typeof row === "string") throw this.#position.error(row);
-    const rows = this.#undecided ?? [];
-    rows.push({ number: this.#position.number, row });
-    if (decodeBase64(record["value"]) === undefined) this.#undecided = undefined;
-    if (this.#undecided === undefined) return rows;
-    if (rows.length >= undecidedMax) throw this.#ambiguous();
-    return [];
-  }
-
-  #ambiguous(): Error {
-    return this.#position.error(
-      "cannot tell whether this JSON is in base64: pass --format consul or --format etcd to decode it, or --format kvorum to store the text as it is",
-      1,
-    );
+    return [{ number: this.#position.number, row }];
   }
 
   #consul(record: Document): readonly NumberedRow[] {
@@ -190,8 +159,9 @@ export class RecordDecoder {
   }
 
   #bytes(name: string, text: unknown): JsonBytes {
-    const bytes = decodeBase64(text);
-    if (bytes !== undefined) return jsonBytesOf(bytes);
+    // Node decodes any text, so only the round trip shows that it was base64.
+    const bytes = Buffer.from(String(text), "base64");
+    if (bytes.toString("base64") === text) return jsonBytesOf(bytes);
     throw this.#position.error(
       `"${name}" is ${text === undefined ? "missing" : "not base64"}: import the export unchanged`,
     );

@@ -1,6 +1,8 @@
 import { plural } from "#runtime";
 import { excerpt, listNames, type Notes, type NumberedRow, type Position } from "./source.ts";
-import { totalsIn } from "./totals.ts";
+
+/** The first cell of a last row that is imported only if the user says that it is data. */
+const totalsLabels = ["Total", "TOTAL", "Grand Total", "Sum"];
 
 /** Where a table has its keys and values. */
 export interface Layout {
@@ -23,8 +25,13 @@ export function findColumn(header: readonly string[], name: string): number {
   return first === folded.lastIndexOf(name.toLowerCase()) ? first : -1;
 }
 
+/** A cell as the name of a column. A joined file's byte order mark keeps the parser from removing quotes. */
+const bare = (cell: string): string => cell.trim().replace(/^"(.*)"$/, "$1");
+const fold = (cell: string): string => bare(cell).toLowerCase();
+
 interface Header {
   readonly names: readonly string[];
+  readonly foldedNames: ReadonlySet<string>;
   readonly keyAt: number;
   readonly valueAt: number | undefined;
 }
@@ -42,10 +49,7 @@ export class Table {
   #header: Header | undefined;
   /** The latest rows, which may turn out to be the footer. */
   readonly #held: Cells[] = [];
-  #hasSuspectRow = false;
   #hasPadding = false;
-  /** What all keys so far have in common. Undefined before the first. */
-  #keys: { readonly haveDigits: boolean; readonly areWords: boolean } | undefined;
 
   /** @throws TextError if the given names lack a chosen column */
   constructor(layout: Layout, position: Position, notes: Notes) {
@@ -53,11 +57,6 @@ export class Table {
     this.#position = position;
     this.#notes = notes;
     if (layout.names !== undefined) this.#setHeader(layout.names);
-  }
-
-  /** The index of the key column, once the header is known. */
-  get keyAt(): number | undefined {
-    return this.#header?.keyAt;
   }
 
   /**
@@ -88,19 +87,25 @@ export class Table {
     return undefined;
   }
 
-  #decode({ names, keyAt, valueAt }: Header, row: Cells, isLast: boolean): NumberedRow | undefined {
+  #decode(header: Header, row: Cells, isLast: boolean): NumberedRow | undefined {
+    const { names, keyAt, valueAt } = header;
     const { number, cells } = row;
+    if (this.#isRepeatedHeader(header, row)) {
+      this.#notes.leaveOut("repeated_header");
+      return undefined;
+    }
+    const label = cells[0]?.trim() ?? "";
+    if (isLast && totalsLabels.includes(label))
+      throw this.#position.error(
+        `the last row starts with "${label}": pass --skip-footer 1 to leave it out, or --skip-footer 0 to import it`,
+        number,
+      );
     const advice = isLast ? "; if this last row is not data, pass --skip-footer 1" : "";
     if (cells.length !== names.length)
       throw this.#position.error(
         `has ${plural(cells.length, "cell")}, but the table has ${plural(names.length, "column")}${advice}`,
         number,
       );
-    // Concatenated files repeat their header.
-    if (cells.every((cell, i) => cell.trim() === names[i])) {
-      this.#notes.leaveOut("repeated_header");
-      return undefined;
-    }
     const key = cells[keyAt] ?? "";
     if (key === "")
       throw this.#position.error(`the key column "${this.#layout.key}" is empty${advice}`, number);
@@ -109,7 +114,6 @@ export class Table {
         `the key "${excerpt(key)}" has white space around it: remove that, or pass --allow padded_keys to store it`,
         number,
       );
-    if (this.#layout.footerRows !== 0) this.#checkFooter(row, key, isLast);
     this.#checkPadding(valueAt === undefined ? cells : [cells[valueAt] ?? ""], number);
     return this.#position.row(
       valueAt === undefined
@@ -119,27 +123,20 @@ export class Table {
     );
   }
 
-  /** Totals and notes have as many cells as data, so only their contents show what they are. */
-  #checkFooter({ number, cells }: Cells, key: string, isLast: boolean): void {
-    const totals = totalsIn(cells);
-    const hasDigit = /\d/.test(key);
-    const isWord = !/\S \S/.test(key);
-    const earlier = this.#keys;
-    const { haveDigits = true, areWords = true } = earlier ?? {};
-    this.#keys = { haveDigits: haveDigits && hasDigit, areWords: areWords && isWord };
-    const isNote = isLast && cells.length > 1 && !isWord && cells.join("") === key;
-    if (!isNote && totals !== "likely" && !(isLast && totals === "possible")) return;
-    const what = isNote ? "a note" : "a row of totals";
-    const isUnlikeKeys = earlier !== undefined && ((haveDigits && !hasDigit) || (areWords && isNote));
-    if (isUnlikeKeys || (isLast && totals === "likely"))
-      throw this.#position.error(
-        `"${excerpt(key)}" looks like ${what}: ${isLast ? "pass --skip-footer 1 to leave it out, or" : "remove it, or pass --skip-footer N to leave out the last N rows, or"} --skip-footer 0 to import it`,
-        number,
-      );
-    if (this.#hasSuspectRow) return;
-    this.#hasSuspectRow = true;
-    this.#notes.warn(
-      `${this.#position.describe(number)} looks like ${what}, but becomes the key "${excerpt(key)}"; --skip-footer N leaves out the last N rows`,
+  /**
+   * Joined files repeat their header.
+   * @throws TextError for a header with other columns, because the rows below it would be misread
+   */
+  #isRepeatedHeader({ names, foldedNames, keyAt }: Header, { number, cells }: Cells): boolean {
+    const keyName = fold(names[keyAt] ?? "");
+    const folded = cells.map(fold);
+    if (!folded.includes(keyName)) return false;
+    if (cells.length === names.length && cells.every((cell, i) => bare(cell) === names[i])) return true;
+    const shared = foldedNames.intersection(new Set(folded));
+    if (2 * shared.size <= cells.length || this.#notes.allows("column_names")) return false;
+    throw this.#position.error(
+      "has the names of columns, but differs from the header: import joined files one by one, or pass --allow column_names if this row is data",
+      number,
     );
   }
 
@@ -152,7 +149,7 @@ export class Table {
       if (used.has(name)) throw this.#position.error(`two columns are named "${excerpt(name)}": rename one`);
       if (value === undefined ? name !== "" : i === keyAt || i === valueAt) used.add(name);
     }
-    this.#header = { names, keyAt, valueAt };
+    this.#header = { names, foldedNames: new Set(names.map(fold)), keyAt, valueAt };
   }
 
   #column(names: readonly string[], name: string): number {
