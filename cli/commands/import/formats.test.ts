@@ -179,6 +179,7 @@ it.each([
   ["has the fields of --format etcd", etcd, "--format consul"],
   ['record 2: "value" is not base64', consul.replace("Ymx1ZQ==", "red"), ""],
   ['"flags" must be an integer', consul.replace("551615", "552000"), ""],
+  ['"flags" must be an integer', '[{"key":"a","flags":"0","value":"MQ=="}]', ""],
   ["second Consul namespace", consul.replace('"flags"', '"namespace":"a","flags"'), ""],
   ["the export is incomplete", consul.trimEnd().slice(0, -1), ""],
   ["record 2: not JSON", consul.replace("},", "}"), ""],

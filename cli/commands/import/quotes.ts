@@ -15,7 +15,7 @@ export function isMisquoted(cell: string, rowText: string): boolean {
 /**
  * Whether each line of the cell at `at` would be a complete row if its quotes were text, as when one row
  * starts a cell with a stray quote and a later one ends a cell with another.
- * @param isPadded - a space follows the delimiters. Otherwise a comma before a space is text, as in an address
+ * @param isPadded - a space follows each delimiter. Otherwise a comma before a space is text
  */
 export function consistsOfRows(
   cells: readonly string[],

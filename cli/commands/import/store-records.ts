@@ -22,7 +22,8 @@ const storeFields = {
 export function storeOf(record: Document): "consul" | "etcd" | undefined {
   if ("mod_revision" in record || "create_revision" in record) return "etcd";
   const flags = record["flags"] ?? record["Flags"];
-  return typeof flags === "number" || typeof flags === "bigint" ? "consul" : undefined;
+  const isNumeric = typeof flags === "number" || typeof flags === "bigint";
+  return isNumeric || (typeof flags === "string" && /^\d+$/.test(flags)) ? "consul" : undefined;
 }
 
 export interface RecordOptions {
