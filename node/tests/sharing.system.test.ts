@@ -80,7 +80,7 @@ describe("R86: a Redis command that is held", () => {
 });
 
 it("R86: the commands of a Redis client that has stopped reading complete when it disconnects", async () => {
-  await cluster.send("PUT /v1/kv/large", "v".repeat(2 ** 20));
+  await cluster.send("PUT /v1/kv/large", `"${"v".repeat(2 ** 20 - 2)}"`);
   const socket = connect(cluster.redisPort, "127.0.0.1").pause();
   const keys = Array.from({ length: 400 }, (_, i) => `none/${i}`).join(" ");
   socket.write(

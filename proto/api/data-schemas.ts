@@ -1,8 +1,7 @@
 /** Responses to single-key requests, non-JSON bodies, and the error format. */
 export const dataSchemas = {
   Value: {
-    description:
-      "The value, with the Content-Type that it was written with. A write under a type that ends in `/json` or `+json` must be valid JSON in UTF-8",
+    description: "The value, with the Content-Type that it was written with",
     type: "string",
     contentMediaType: "*/*",
   },

@@ -10,7 +10,7 @@ const tokens = parseTokenFile("named ada:write@default\nplain write") as TokenRu
 const frames = Buffer.from(encodeFrames([{ head: "PUT /v1/kv/a", body: "v" }]));
 
 it.each([
-  ["PUT", "/v1/kv/a", "v"],
+  ["PUT", "/v1/kv/a", "1"],
   ["DELETE", "/v1/kv/a", ""],
   ["POST", "/v1/kv/a?increment=1", ""],
   ["POST", "/v1/batch", '{"ops":[{"delete":{"key":"a"}}]}'],

@@ -298,12 +298,11 @@ export const requestHeaders = {
   "Kvorum-Attempt":
     "For client libraries: a new UUIDv7 for each call. The Idempotency-Key then has the scope of a transaction's, and a write that fails leaves it unused",
   "Kvorum-Bulk":
-    "`1` lets the writes of one shard share a command, which is faster, but one locked key then delays them all. It applies to a batch of puts and deletes of different keys, without leases or an Idempotency-Key",
+    "`1` lets the writes of one shard share a command: faster, but one locked key delays them all. Only for puts and deletes of different keys, without leases or an Idempotency-Key",
   "Kvorum-Cluster": "On any request: the id of the cluster that may serve it, also after a recovery",
   "Kvorum-Commit-Of":
     "For client libraries, with an Idempotency-Key for each attempt: the idempotency key of a read-modify-write that this transaction attempts to commit. At most one attempt commits, and one that fails leaves this key unused",
-  "Kvorum-Copy":
-    "`1` says that the values are copies of stored ones, as in a restore. They are written even if they are not valid JSON under a JSON content type",
+  "Kvorum-Copy": "`1` accepts invalid JSON under a JSON type, for copies",
   "Kvorum-Idempotency-Scope":
     "The percent-encoded prefix of a view, or any other text. Transactions with one Idempotency-Key and different scopes are independent, as are writes to different keys with Kvorum-Attempt",
   "Kvorum-Heartbeat":

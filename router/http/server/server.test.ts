@@ -65,7 +65,7 @@ describe("PUT", () => {
     {
       name: "JSON stays bytes",
       headers: { "content-type": "application/json" },
-      payload: "{bad",
+      payload: "[ 1]",
       type: "application/json",
       bytes: 4,
     },
