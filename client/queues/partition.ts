@@ -102,6 +102,7 @@ export class Partition {
     }
     const transaction = { if: conditions.concat(terms.if ?? []), then: writes.concat(terms.then ?? []) };
     const commit = { reservation: terms.reservation };
-    return (await sendTransaction(this.#space, transaction, true, call, commit)).succeeded;
+    const options = { ...call, isCopy: true };
+    return (await sendTransaction(this.#space, transaction, true, options, commit)).succeeded;
   }
 }

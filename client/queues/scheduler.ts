@@ -134,12 +134,8 @@ export class JobScheduler<T> {
       op.put(jobKey, null, { codec: encodedAs(template.value, template.contentType) }),
     ];
     try {
-      await sendTransaction(
-        store.space,
-        { if: [when.revision(recordKey, revision)], then },
-        true,
-        this.#call,
-      );
+      const transaction = { if: [when.revision(recordKey, revision)], then };
+      await sendTransaction(store.space, transaction, true, { ...this.#call, isCopy: true });
     } catch (error) {
       // The consumer must continue, because its jobs are what makes room (R85).
       if (!KvorumError.is(error, "keyspace_full")) throw error;

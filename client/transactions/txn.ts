@@ -69,6 +69,7 @@ const sessionResultsMax = 10;
 
 /**
  * @param once - false only if the transaction writes nothing, so that it is safe to repeat
+ * @param options - with `isCopy`, the values are stored ones, which may be invalid JSON
  * @param commit - the query of a callback's commit. That needs no results, so a server may respond after the
  *   decide (R87).
  */
@@ -76,13 +77,17 @@ export async function sendTransaction(
   space: Space,
   { if: conditions = [], then: onTrue = [], else: onFalse = [] }: Transaction<Operations, Operations>,
   once: boolean,
-  options?: Omit<Write, "ttl">,
+  options?: Omit<Write, "ttl"> & { readonly isCopy?: boolean },
   commit?: Query,
 ): Promise<{ readonly succeeded: boolean; readonly results: readonly OperationResult[] }> {
   const { caller, path, scope: view } = space;
   const compared: readonly { readonly key?: unknown }[] = await bodiesOf(conditions);
   const body = JSON.stringify({ if: compared, then: await bodiesOf(onTrue), else: await bodiesOf(onFalse) });
-  const headers = { "content-type": "application/json", ...(commit && { "kvorum-results": "none" }) };
+  const headers = {
+    "content-type": "application/json",
+    ...(options?.isCopy && { "kvorum-copy": "1" }),
+    ...(commit && { "kvorum-results": "none" }),
+  };
   // The first key is the transaction's home, and conditions come first. A binary one is not worth decoding.
   const first = compared.find(({ key }) => key !== undefined)?.key;
   const routingKey = escapeKey(typeof first === "string" ? first : (onTrue[0]?.key ?? ""));

@@ -121,6 +121,19 @@ describe("failures", () => {
     expect(await newer.counts()).toEqual({ ...empty, failed: 1 });
   });
 
+  it("of a stored job that is invalid JSON do not block the queue (R132)", async () => {
+    await cluster.fetch(
+      `${cluster.nodes[0]?.url}/v1/kv/${encodeURIComponent("queues/{copied/0}/waiting/x")}`,
+      {
+        method: "PUT",
+        headers: { "content-type": "application/json", "kvorum-copy": "1" },
+        body: "{",
+      },
+    );
+    await kv.put("queues/{copied/0}/waiting/y", 7);
+    expect(await take(spawn().kv.queue("copied"), 1, undefined, { onError: undefined })).toEqual([7]);
+  });
+
   it("that retries cannot fix end the worker", async () => {
     await expect(kv.keyspace("absent").queue("q").work(fail)).rejects.toMatchObject({
       code: "no_such_keyspace",
