@@ -262,7 +262,7 @@ describe("R73: a transaction over a tree is serializable", () => {
     },
   );
 
-  it("DELETE ?recurse is one transaction if the tree fits one, and rejects a larger tree whole", {
+  it("DELETE ?recurse is one transaction if the tree fits one, and deletes a larger tree in pages", {
     tags: ["slow"],
   }, async () => {
     const f = await new Fixture().listen();
@@ -275,11 +275,32 @@ describe("R73: a transaction over a tree is serializable", () => {
     await f.settle(f.commit([put("other"), put("t".repeat(4_096), Buffer.alloc(1))]));
     const longest = [set("t".repeat(4_096)), op("delete-tree", "tt"), op("delete-tree", "o".repeat(5_000))];
     expect(await f.settle(f.txn(longest))).toMatchObject({ status: 200 });
-    expect(await f.settle(f.send("DELETE", "kv/t/?recurse"))).toEqual({
-      status: 413,
-      text: expect.stringContaining("kvorum del --keyspace consul --prefix"),
+    expect(await f.settle(f.send("DELETE", "kv/t/?recurse"))).toEqual({ status: 200, text: "true" });
+    expect(await f.keys("")).toHaveLength(1);
+  });
+
+  it("R24: a DELETE ?recurse that fails after a page says that keys were deleted", {
+    tags: ["slow"],
+  }, async () => {
+    const f = await new Fixture().listen();
+    for (const part of ["a", "b"]) await f.settle(f.commit(numbers(600).map((i) => put(`t/${part}${i}`))));
+    const rest = Buffer.from("t/b");
+    const pages = vi
+      .spyOn(f.node("n1").router, "deleteRange")
+      .mockImplementationOnce((_, done) =>
+        done({ kind: "range_deleted", deleted: 600, rest, action: "delete-1", shards: [], nodes: [] }),
+      )
+      .mockImplementationOnce((_, done) =>
+        done({ kind: "failed", code: "unavailable", detail: "down", outcome: "not_applied", attempts: 1 }),
+      );
+    const { status, text } = await f.settle(f.send("DELETE", "kv/t/?recurse"));
+    expect(status).toBe(500);
+    expect(JSON.parse(text)).toMatchObject({
+      outcome: "unknown",
+      detail: expect.stringContaining("some keys were deleted (at least 600)"),
     });
-    expect(await f.keys("")).toHaveLength(1_201);
+    const next = { range: { start: rest }, attribution: { action: "delete-1" } };
+    expect(pages.mock.lastCall?.[0]).toMatchObject(next);
   });
 });
 

@@ -1,4 +1,4 @@
-/** The commands of one Redis connection take effect in their order (R133), and each is atomic. */
+/** The commands of one Redis connection take effect in their order (R133). */
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import type { TxnOp } from "#proto";
 import { TenantCluster } from "../testing/tenants.ts";
@@ -66,12 +66,8 @@ it("R133: gets among writes keep their place if their values exceed one response
   expect(replies).toEqual(["+OK", ...numbered(6, () => ":900000"), "+OK"]);
 });
 
-it("a command with more keys than a transaction is rejected whole", async () => {
+it("an MSET with more keys than a transaction is rejected whole", async () => {
   const keys = numbered(1_200, (i) => `k${i}`);
-  const commands = [
-    `MSET ${keys.join(" 1 ")} 1`,
-    ...["DEL", "MGET"].map((name) => `${name} ${keys.join(" ")}`),
-  ];
-  const rejected = expect.stringMatching(/^-ERR a command on several keys is atomic.* 1000 keys/);
-  expect(await cluster.redis(...commands, "EXISTS k0")).toEqual([rejected, rejected, rejected, ":0"]);
+  const rejected = expect.stringMatching(/^-ERR MSET is atomic.* 1000 keys.*divide it/);
+  expect(await cluster.redis(`MSET ${keys.join(" 1 ")} 1`, "EXISTS k0")).toEqual([rejected, ":0"]);
 });

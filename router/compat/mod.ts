@@ -8,6 +8,7 @@ export { legacyService } from "./http-stores/service.ts";
 export { allCommands as redisCommands, RedisConnectionState } from "./redis/connection-state.ts";
 export { Cursors } from "./redis/cursors.ts";
 export { Databases } from "./redis/databases.ts";
+export { LargeCommands } from "./redis/large-commands.ts";
 export { ReplyWriter } from "./redis/reply.ts";
 export type { ScriptRunner } from "./redis/scripts/batch.ts";
 export { evaluateBatch } from "./redis/scripts/evaluator.ts";

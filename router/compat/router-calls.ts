@@ -12,6 +12,7 @@ import {
   executeOps,
   type Failure,
   isFailure,
+  type KeyRange,
   type LeaseApi,
   type OpOutcome,
   type RangeDeleteIntent,
@@ -24,7 +25,7 @@ import {
   type TxnIntent,
   type TxnOutcome,
 } from "#router/routing";
-import { type Clock, plural } from "#runtime";
+import type { Clock } from "#runtime";
 
 /** An intent without its timeout, which is derived from the deadline of the request. */
 type WithoutTimeout<Intent> = Omit<Intent, "timeoutMs">;
@@ -131,17 +132,30 @@ export class RouterCalls {
   }
 
   /**
-   * Deletes a range, and counts its keys in the request's audit record.
-   * @throws Problem, also if keys remain at the deadline
+   * Deletes a range in pages, and counts its keys in the request's audit record. The timeout applies to each
+   * page, because these APIs have no cursor.
+   * @throws Problem; its outcome is `unknown` if keys were deleted
    */
-  async deleteRange(intent: WithoutTimeout<RangeDeleteIntent>): Promise<number> {
-    const { deleted, rest, action } = await this.#call<RangeDeleteOutcome>((done) =>
-      this.#router.deleteRange({ ...intent, ...this.#author, ...this.#common }, done),
-    );
-    this.#exchange.audit?.note({ count: deleted, action });
-    if (rest === undefined) return deleted;
-    const detail = `deleted ${plural(deleted, "key")} before the timeout; retry to delete the rest`;
-    throw new Problem("timeout", detail, { outcome: "unknown" });
+  async deleteRange(keyspace: string, range: KeyRange): Promise<number> {
+    const isAbandoned = (): boolean => this.#exchange.hasClientEnded();
+    let intent: WithoutTimeout<RangeDeleteIntent> = { keyspace, range, isAbandoned, ...this.#author };
+    let count = 0;
+    for (;;) {
+      this.restart();
+      const page = await this.#call<RangeDeleteOutcome>((done) =>
+        this.#router.deleteRange({ ...intent, ...this.#common }, (outcome) =>
+          done(isFailure(outcome) ? afterDeletes(outcome, count) : outcome),
+        ),
+      );
+      const { deleted, rest, from, action } = page;
+      count += deleted;
+      this.#exchange.audit?.note({ count: deleted, action });
+      if (rest === undefined) return count;
+      // All pages share the action of the first, so that one undo selects them.
+      const attribution =
+        action === undefined ? intent.attribution : { by: "", ...intent.attribution, action };
+      intent = { ...intent, range: { ...range, start: rest }, from, attribution };
+    }
   }
 
   async #call<Outcome extends { readonly kind: string }>(
@@ -156,4 +170,12 @@ export class RouterCalls {
     if (!isFailure(outcome)) return outcome as Succeeded<Outcome>;
     throw problemOf(outcome, servedHead(outcome, this.nodeName));
   }
+}
+
+/** Adds the keys that the earlier pages of a range delete have deleted to the failure of a page (R24). */
+function afterDeletes(failure: Failure, count: number): Failure {
+  const deletedAtLeast = count + (failure.deletedAtLeast ?? 0);
+  if (deletedAtLeast === 0) return failure;
+  const detail = `some keys were deleted (at least ${deletedAtLeast}); retry to delete the rest: ${failure.detail}`;
+  return { ...failure, detail, outcome: "unknown", deletedAtLeast };
 }

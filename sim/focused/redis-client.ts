@@ -2,6 +2,7 @@ import {
   Cursors,
   Databases,
   evaluateBatch,
+  LargeCommands,
   Lua,
   RedisConnectionState,
   ReplyWriter,
@@ -84,6 +85,7 @@ export class RedisClient {
       scriptsByRouter.get(router) ??
       new Scripts({ ...shared, reservations: services.reservations, runner: runnerOn(clock) });
     scriptsByRouter.set(router, scripts);
+    const unread = new UnreadResponses(clock);
     return new RedisConnectionState(1, socket, {
       ...shared,
       router,
@@ -92,7 +94,8 @@ export class RedisClient {
       version: "test",
       tokens: new Authenticator({}),
       cursors: new Cursors(this.#random, services.cachePeers),
-      unread: new UnreadResponses(clock),
+      unread,
+      largeCommands: new LargeCommands(router, clock, unread),
     });
   }
 }

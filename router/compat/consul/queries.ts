@@ -2,11 +2,11 @@ import { type Consistency, consulKeyspace as keyspace } from "#proto";
 import { authoriseRange, badParameter, Problem, sandboxHead } from "#router/http";
 import { invariant } from "#runtime";
 import type { CompatRequest } from "../service.ts";
+import type { SharedSnapshots } from "../shared-snapshots.ts";
 import type { BlockingQueries } from "./blocking-queries.ts";
 import { parseGoDurationMs } from "./duration.ts";
 import { entryJson, entryOf, textJson } from "./entry.ts";
 import { indexParameter } from "./operations.ts";
-import type { SharedSnapshots } from "./shared-snapshots.ts";
 import {
   keySelection,
   prefixSelection,

@@ -5,13 +5,14 @@ import { addressesOf } from "../cluster.ts";
 import { ensureKeyspace, isMissingKeyspace } from "../keyspaces.ts";
 import { Parameters } from "../parameters.ts";
 import { type CompatRequest, type CompatRoute, CompatService } from "../service.ts";
+import { SharedSnapshots } from "../shared-snapshots.ts";
 import { BlockingQueries } from "./blocking-queries.ts";
 import { entryJson } from "./entry.ts";
 import { indexParameter, readOperations, uint64Parameter } from "./operations.ts";
 import { query } from "./queries.ts";
 import { checkScope, defaultDatacenter } from "./scope.ts";
 import { consulAgent, sessionRoutes } from "./sessions.ts";
-import { SharedSnapshots } from "./shared-snapshots.ts";
+import { prefixSelection } from "./state.ts";
 import { type Coordination, transact } from "./transaction.ts";
 import type { ConsulOperation, Result } from "./txn-builder.ts";
 import { WriteQueue } from "./write-queue.ts";
@@ -45,7 +46,9 @@ export class ConsulService extends CompatService {
     const { datacenter = defaultDatacenter, requestsMax = defaultRequestsMax, waitsMax } = options;
     const requests = new Places(requestsMax, "Consul requests are in flight");
     const blocking = new BlockingQueries(requests, waitsMax);
-    const shared = { snapshots: new SharedSnapshots(backend), writeQueue: new WriteQueue(backend) };
+    const { router, clock } = backend;
+    const snapshots = new SharedSnapshots({ snapshots: router.snapshots, clock, keyspace, owner: "consul" });
+    const shared = { snapshots, writeQueue: new WriteQueue(backend) };
     const consulKv: CompatRoute = {
       paths: ["/v1/kv", "/v1/kv/", "/v1/kv/*"],
       GET: (request) => query(request, blocking, shared.snapshots),
@@ -168,7 +171,7 @@ async function remove(request: CompatRequest, shared: Coordination): Promise<voi
   );
 }
 
-/** Deletes a tree atomically, as Consul does, or not at all (R73). */
+/** Deletes a tree atomically, as Consul does, if it fits a transaction, and otherwise in pages (R73). */
 async function removeTree(request: CompatRequest, shared: Coordination): Promise<void> {
   // `/v1/kv$PREFIX` with an unset variable. Consul deletes nothing for this path either.
   if (splitUrl(request.exchange.request.url ?? "").path === "/v1/kv")
@@ -178,12 +181,8 @@ async function removeTree(request: CompatRequest, shared: Coordination): Promise
     await transact(request, [{ verb: "delete-tree", key }], shared);
   } catch (error) {
     if (!(error instanceof Problem) || error.code !== "request_too_large") throw error;
-    const remedy = `Delete its subtrees, or use kvorum del --keyspace ${keyspace} --prefix, which is not atomic`;
-    throw new Problem(
-      error.code,
-      `the tree cannot be deleted atomically: ${error.message}. ${remedy}`,
-      error.more,
-    );
+    request.exchange.release();
+    await request.calls.deleteRange(keyspace, prefixSelection(key).range);
   }
 }
 

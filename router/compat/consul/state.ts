@@ -1,8 +1,15 @@
 import { type Consistency, keyAfter, consulKeyspace as keyspace, noBytes, prefixEnd } from "#proto";
-import { Problem } from "#router/http";
-import { type KeyRange, Level, type ReadSpec, type ScanIntent, type ScannedItem } from "#router/routing";
+import { Problem, problemOf } from "#router/http";
+import {
+  isFailure,
+  type KeyRange,
+  Level,
+  type ReadSpec,
+  type ScanIntent,
+  type ScannedItem,
+} from "#router/routing";
 import type { CompatRequest } from "../service.ts";
-import type { SharedSnapshots } from "./shared-snapshots.ts";
+import type { SharedSnapshots } from "../shared-snapshots.ts";
 
 /** The keys that a query selects. */
 export interface Selection {
@@ -64,9 +71,11 @@ export async function readAtOneInstant(
   if (isOneKey || isOneInstant) return states;
   request.exchange.release();
   try {
-    return await snapshots.use(request.calls.leftMs, (snapshot) =>
+    const outcome = await snapshots.use(request.calls.leftMs, (snapshot) =>
       readAll({ consistency: "linearizable", snapshot }),
     );
+    if (isFailure(outcome)) throw problemOf(outcome, "");
+    return outcome;
   } catch (error) {
     if (!(error instanceof Problem && ["conflict", "snapshot_gone"].includes(error.code))) throw error;
     throw new Problem("unavailable", `the read needs a snapshot: ${error.message}`, { retryAfterMs: 1_000 });

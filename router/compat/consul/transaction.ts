@@ -2,9 +2,9 @@ import { consulKeyspace as keyspace, type TxnResult, txnOpsMax } from "#proto";
 import { authorise, authoriseRange, Problem } from "#router/http";
 import type { ScannedItem, TxnRequest } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
+import type { SharedSnapshots } from "../shared-snapshots.ts";
 import { entryOf } from "./entry.ts";
 import { lockFactsFor } from "./locks.ts";
-import type { SharedSnapshots } from "./shared-snapshots.ts";
 import {
   keySelection,
   prefixSelection,

@@ -82,7 +82,7 @@ export const riotBucket: CompatRoute = {
       // Deleting the marker first blocks further writes to the bucket. If keys remain, the client can repeat
       // the request.
       const outcome = await request.calls.write(keyspace, marker);
-      const keys = await request.calls.deleteRange({ keyspace, range });
+      const keys = await request.calls.deleteRange(keyspace, range);
       return keys > 0 || (outcome.kind === "deleted" && outcome.deleted) ? {} : undefined;
     });
     respond(request, deleted);

@@ -1,11 +1,11 @@
 import { carriedBytes, equalBytes, type GroupId, latin1Of, txnOpsMax, txnReadBytesMax } from "#proto";
 import { type HttpLimits, readsMaxOf, type UnreadResponses } from "#router/http";
-import type { Failure, Requester } from "#router/routing";
+import { commandOpsMax, type Failure, type Requester } from "#router/routing";
 import type { Clock } from "#runtime";
 import type { OpResult } from "./command.ts";
 import { ConcurrentReads, type Gets } from "./concurrent-reads.ts";
 import type { KeyRequest } from "./databases.ts";
-import { errorOf, isClusterFailure } from "./errors.ts";
+import { earlierWriteFailed, errorOf, isClusterFailure } from "./errors.ts";
 import type { Operation } from "./pending-command.ts";
 import type { Reply } from "./reply.ts";
 
@@ -84,6 +84,11 @@ export class CommandQueue {
     this.#back.push(step);
   }
 
+  /** Lets the exclusive step in flight continue as these writes, before all waiting steps. */
+  continueWith(writes: readonly Operation[]): void {
+    this.#front.push(...writes.toReversed());
+  }
+
   /** @param mayRead - false while the client is not consuming its replies */
   dispatch(mayRead: boolean): void {
     this.#mayRead = mayRead;
@@ -122,6 +127,11 @@ export class CommandQueue {
   /** @returns false if the get must wait */
   #startRead(first: Operation): boolean {
     const reads = this.#reads;
+    if (first.command.isDecided) {
+      this.#front.pop();
+      this.#end(first, { kind: "absent" });
+      return true;
+    }
     if (!this.#mayRead || reads.count >= reads.window) return false;
     if (!first.isUnordered) {
       const shard = this.#options.shardOf(first.op.key);
@@ -166,11 +176,13 @@ export class CommandQueue {
     const batch = [first];
     let bytes = carriedBytes(first.op);
     let certainGets = Math.floor(txnReadBytesMax / limits().maxValueBytes);
+    // The stored values of a page of deletes may be large, and the shard must load them within the timeout.
+    const opsMax = Math.min(this.#batchOpsMax, first.command.work.ops.length > 1 ? commandOpsMax : txnOpsMax);
     const uncertainKeys = new Set<string>();
     for (let next = this.#next; next !== undefined && "op" in next; next = this.#next) {
       const { op } = next;
       bytes += op.key.length + carriedBytes(op);
-      if (batch.length >= this.#batchOpsMax || bytes > batchBytesMax) break;
+      if (batch.length >= opsMax || bytes > batchBytesMax) break;
       if (!equalBytes(op.key, first.op.key) && (shard === undefined || shardOf(op.key) !== shard)) break;
       if (op.kind === "get") {
         if (!this.#mayRead || next.isUnordered) break;
@@ -257,13 +269,6 @@ function requestOf(operations: readonly Operation[]): Pick<KeyRequest, "ops" | "
   return { ops: operations.map(({ op }) => op), requester: { beginWait } };
 }
 
-const earlierWriteFailed: Failure = {
-  kind: "failed",
-  code: "unavailable",
-  detail: "an earlier write of this connection has failed, so this one was not sent",
-  outcome: "not_applied",
-  attempts: 0,
-};
 const changedBeforeRead: Failure = {
   kind: "failed",
   code: "contention",

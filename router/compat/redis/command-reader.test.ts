@@ -23,7 +23,11 @@ function textsOf({ args, isTooLarge }: Command): unknown {
   return isTooLarge ? { tooLarge: texts } : texts;
 }
 
-const reader = (): CommandReader => new CommandReader(() => limit);
+const reader = (): CommandReader =>
+  new CommandReader(
+    () => limit,
+    () => limit,
+  );
 
 function encoded(args: readonly Uint8Array[]): Buffer {
   const parts = args.flatMap((arg) => [Buffer.from(`$${arg.length}\r\n`), arg, Buffer.from("\r\n")]);

@@ -1,4 +1,4 @@
-import { noBytes } from "#proto";
+import { noBytes, txnOpsMax } from "#proto";
 import { splitLine } from "./inline.ts";
 import { ReplyError } from "./reply.ts";
 
@@ -23,12 +23,21 @@ export interface Command {
 }
 
 /**
+ * Decides on a command that has announced more arguments than a transaction has keys, before they are read.
+ * @returns the command's size limit, or undefined if it must wait
+ */
+type AdmitLarge = (name: Buffer | undefined, count: number) => number | undefined;
+
+/**
  * Incremental parser of commands, both RESP arrays of bulk strings and inline commands. The result does not
  * depend on how the input is split into chunks. Memory is allocated as bytes arrive, never for an announced
  * length (R41).
  */
 export class CommandReader {
+  /** A large command waits for its admission, so further input would only take memory. */
+  isHeld = false;
   readonly #commandBytesMax: () => number;
+  readonly #admitLarge: AdmitLarge;
   #buffer: Buffer = noBuffer;
   #at = 0;
   /** Size limit of the current command. */
@@ -44,7 +53,8 @@ export class CommandReader {
   #pieces: Buffer[] = [];
 
   /** @param commandBytesMax - limit on the total size of a command's arguments; called as each starts */
-  constructor(commandBytesMax: () => number) {
+  constructor(commandBytesMax: () => number, admitLarge: AdmitLarge) {
+    this.#admitLarge = admitLarge;
     this.#commandBytesMax = commandBytesMax;
   }
 
@@ -66,7 +76,7 @@ export class CommandReader {
   }
 
   /**
-   * @returns undefined if more input is needed
+   * @returns undefined if more input is needed, or a large command must wait
    * @throws ReplyError on a protocol error, after which parsing
    * cannot resume
    */
@@ -77,6 +87,13 @@ export class CommandReader {
         if (inline === undefined) return undefined;
         if (inline.args.length > 0) return inline;
         continue;
+      }
+      const isAfterName = this.#args.length === 1 && this.#missing === 0 && !this.#isTooLarge;
+      if (isAfterName && this.#argumentsLeft > txnOpsMax) {
+        const bytesMax = this.#admitLarge(this.#args[0], this.#argumentsLeft);
+        this.isHeld = bytesMax === undefined;
+        if (bytesMax === undefined) return undefined;
+        this.#bytesMax = bytesMax;
       }
       if (!this.#readArgument()) break;
       if (this.#argumentsLeft === 0) return this.#finish();

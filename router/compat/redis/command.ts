@@ -32,6 +32,8 @@ export interface KeyWork {
   readonly conditions?: readonly TxnCompare[];
   /** The reply depends on a key's TTL, which can change without its revision. */
   readonly readsExpiry?: true;
+  /** The reply depends only on which keys exist, so their values need not be kept. */
+  readonly ignoresValues?: true;
   reply(outcomes: readonly OpResult[]): Reply;
 }
 

@@ -1,14 +1,9 @@
 import type { GroupId } from "#proto";
-import {
-  countedBytesMin,
-  firstReadWindow,
-  nextReadWindow,
-  tooMuchUnreadText,
-  type UnreadResponses,
-} from "#router/http";
+import { countedBytesMin, firstReadWindow, nextReadWindow, type UnreadResponses } from "#router/http";
 import type { Clock } from "#runtime";
 import type { OpResult } from "./command.ts";
 import { timeoutMs } from "./databases.ts";
+import { memoryExhausted } from "./errors.ts";
 import type { Operation } from "./pending-command.ts";
 
 /** Consecutive gets of one key, which share a request. */
@@ -150,11 +145,3 @@ export class ConcurrentReads {
 function valueBytesOf(outcome: OpResult): number {
   return outcome.kind === "found" ? outcome.stored.value.length : 0;
 }
-
-const memoryExhausted: OpResult = {
-  kind: "failed",
-  code: "too_busy",
-  rejectedBy: "unread_responses",
-  detail: tooMuchUnreadText,
-  attempts: 1,
-};

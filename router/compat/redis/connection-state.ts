@@ -1,3 +1,4 @@
+import { txnOpsMax } from "#proto";
 import {
   type Authenticator,
   authorise,
@@ -44,7 +45,7 @@ import { type QueuedCommand, Transaction } from "./transaction.ts";
 /** Dependencies that all connections share. */
 export interface ConnectionOptions
   extends Pick<ClientContext, "version">,
-    Pick<PipelineOptions, "databases" | "limits" | "unread"> {
+    Pick<PipelineOptions, "databases" | "largeCommands" | "limits" | "unread"> {
   readonly router: DatabaseRouter;
   readonly services: DatabaseServices;
   readonly tokens: Authenticator;
@@ -100,6 +101,9 @@ const workOfCommand = new Map<string, Work>([
   ]),
   ...Object.keys(databaseCommands).map((name): [string, Work] => [name, "range"]),
 ]);
+const tooLong = new ReplyError(
+  "ERR the command is too long: divide a command on several keys; a value is limited to max_value_bytes",
+);
 const patienceMs = (): number => timeoutMs;
 
 /**
@@ -131,14 +135,14 @@ export class RedisConnectionState {
     this.#socket = socket;
     this.#options = options;
     this.#client = new ClientState(id, options.tokens);
-    const { databases, limits, unread, clock } = options;
+    const { databases, largeCommands, limits, unread, clock } = options;
     const choice = () => ({
       database: this.#client.database,
       freshness: this.#freshness,
       attribution: this.#client.permissions?.attribution,
       isAuthenticated: this.#client.permissions !== undefined,
     });
-    this.#pipeline = new Pipeline({ databases, limits, unread, clock, choice });
+    this.#pipeline = new Pipeline({ databases, largeCommands, limits, unread, clock, choice });
   }
 
   readonly #wallMs = (): number => Math.floor(this.#options.clock.wallMicros() / 1000);
@@ -216,7 +220,7 @@ export class RedisConnectionState {
     const request: AccountedRequest = {
       isRenewal: false,
       address: this.#socket.remoteAddress,
-      work: workOfCommand.get(name) ?? "operations",
+      work: command.args.length > txnOpsMax ? "range" : (workOfCommand.get(name) ?? "operations"),
       job: undefined,
       patienceMs,
       start: () => {
@@ -281,7 +285,7 @@ export class RedisConnectionState {
   #admit(name: string, { args, isTooLarge }: Command): void {
     const known = allCommands.get(name);
     if (known === undefined) throw unknownCommand(args);
-    if (isTooLarge) throw new ReplyError("ERR the command is too long: see max_value_bytes");
+    if (isTooLarge) throw tooLong;
     checkArity(name, known, args);
     const allowsAnonymous =
       name === "QUIT" || name === "RESET" || clientCommands[name]?.allowsAnonymous === true;

@@ -1,9 +1,12 @@
 import type { Socket } from "node:net";
-import { stalledMs, type UnreadResponses, unreadBytesSoftMax } from "#router/http";
-import { nameOf } from "./command.ts";
+import { stalledMs, unreadBytesSoftMax } from "#router/http";
+import type { Permit } from "#runtime";
+import { allKeys, nameOf } from "./command.ts";
 import { CommandReader } from "./command-reader.ts";
 import { type ConnectionOptions, RedisConnectionState } from "./connection-state.ts";
 import { rejectionOf } from "./errors.ts";
+import { keyCommands } from "./key-commands.ts";
+import { largeCommandBytesMax } from "./large-commands.ts";
 import { bytesOf, type Protocol, type Reply, ReplyWriter } from "./reply.ts";
 
 /** Reading pauses when the commands that await replies reach this count or size. */
@@ -31,17 +34,22 @@ interface Slot {
  */
 export class Connection {
   readonly #socket: Socket;
-  readonly #unread: UnreadResponses;
+  readonly #options: ConnectionOptions;
   readonly #state: RedisConnectionState;
   readonly #reader: CommandReader;
   readonly #slots: Slot[] = [];
   #slotBytes = 0;
-  /** The byte count last reported to `#unread`. */
+  /** The byte count last reported to `unread`. */
   #reportedBytes = 0;
   /** Whether the inactivity timeout is armed. */
   #hasTimeout = false;
   /** A parsed command that cannot start yet. */
   #next: ReturnType<CommandReader["next"]>;
+  /**
+   * The admission of a command with more keys than a transaction. Such a command first waits for the replies
+   * to earlier ones, so it has the first slot. Its permit accounts for its memory until its own reply.
+   */
+  #large: "queued" | Permit | undefined;
   #isReading = false;
   #isFlushing = false;
   /** The client has half-closed. The commands that it has sent are still executed. */
@@ -51,12 +59,11 @@ export class Connection {
 
   constructor(socket: Socket, id: number, options: ConnectionOptions) {
     this.#socket = socket;
-    this.#unread = options.unread;
+    this.#options = options;
     this.#state = new RedisConnectionState(id, socket, options, this);
-    this.#reader = new CommandReader(() =>
-      this.#state.client.permissions === undefined
-        ? unauthenticatedBytesMax
-        : options.limits().maxValueBytes + commandOverheadBytes,
+    this.#reader = new CommandReader(
+      () => this.#commandBytesMax,
+      (name, count) => this.#admitLarge(nameOf(name), count),
     );
     socket.setNoDelay(true);
     socket.setKeepAlive(true, 300_000);
@@ -93,11 +100,42 @@ export class Connection {
     this.#read();
   }
 
+  get #commandBytesMax(): number {
+    if (this.#state.client.permissions === undefined) return unauthenticatedBytesMax;
+    return this.#options.limits().maxValueBytes + commandOverheadBytes;
+  }
+
+  get #permit(): Permit | undefined {
+    return typeof this.#large === "object" ? this.#large : undefined;
+  }
+
+  /** @returns the command's size limit, or undefined if its keys must stay in the socket for now */
+  #admitLarge(name: string, keys: number): number | undefined {
+    const isOnKeys = keyCommands[name]?.keys === allKeys;
+    if (!isOnKeys || this.#state.client.permissions === undefined) return this.#commandBytesMax;
+    if (this.#slots.length > 0) return undefined;
+    if (this.#large === undefined) {
+      this.#large = "queued";
+      this.#options.largeCommands.admit(keys, (permit) => {
+        this.#large = permit;
+        this.#read();
+      });
+    }
+    return this.#permit && largeCommandBytesMax;
+  }
+
+  #releasePermit(): void {
+    const permit = this.#permit;
+    if (permit === undefined) return;
+    this.#large = undefined;
+    permit.release();
+  }
+
   get #mayRead(): boolean {
     const { length } = this.#slots;
     const isFull = length >= waitingMax || this.#slotBytes >= waitingBytesMax;
     // Under memory pressure each client runs one command at a time, which is better than closing connections.
-    const mustWait = length > 0 && this.#unread.bytes > pressureBytes;
+    const mustWait = length > 0 && this.#options.unread.bytes > pressureBytes;
     return (
       !isFull && !mustWait && !this.#isEnding && !this.#socket.writableNeedDrain && !this.#socket.destroyed
     );
@@ -110,13 +148,15 @@ export class Connection {
     while (this.#mayRead && this.#readOne());
     this.#isReading = false;
     // Evaluated first, because `dispatch` can complete a command and unblock the connection.
-    const isWaiting = this.#next !== undefined || (this.#state.isBlocked && this.#reader.hasInput);
+    const isWaiting =
+      this.#next !== undefined || this.#reader.isHeld || (this.#state.isBlocked && this.#reader.hasInput);
     this.#state.dispatch(!this.#socket.writableNeedDrain);
     const wantsMore = this.#mayRead && !isWaiting;
     if (wantsMore && this.#isInputEnded) this.#isEnding = true;
     if (wantsMore && !this.#isInputEnded) this.#socket.resume();
     else this.#socket.pause();
     this.#endIfDone();
+    if (this.#socket.destroyed && this.#slots.length === 0) this.#releasePermit();
     this.#reportMemory();
   }
 
@@ -197,6 +237,7 @@ export class Connection {
       count += 1;
     }
     this.#slots.splice(0, count);
+    if (count > 0) this.#releasePermit();
     const pieces = writer.take();
     if (socket.writable) {
       socket.cork();
@@ -209,17 +250,21 @@ export class Connection {
   #reportMemory(): void {
     const socket = this.#socket;
     const { queuedBytes } = this.#state;
-    const bytes = this.#reader.heldBytes + this.#slotBytes + queuedBytes + socket.writableLength;
+    const commandBytes = Math.max(0, this.#reader.heldBytes + this.#slotBytes - (this.#permit?.size ?? 0));
+    const bytes = commandBytes + queuedBytes + socket.writableLength;
     // Count the bytes only above `writableHighWaterMark`: below it, no `drain` event signals that they were
     // sent.
     const isLarge = bytes > Math.max(smallBytesMax, socket.writableHighWaterMark);
     const reported = isLarge && !socket.destroyed ? bytes : 0;
-    const hasTimeout = reported > 0 || this.#state.client.permissions === undefined;
+    // A client that waits for this server has not stalled.
+    const isServing = (this.#slots.length > 0 || this.#large === "queued") && !socket.writableNeedDrain;
+    const holdsMemory = reported > 0 || this.#permit !== undefined;
+    const hasTimeout = (holdsMemory && !isServing) || this.#state.client.permissions === undefined;
     if (hasTimeout !== this.#hasTimeout) socket.setTimeout(hasTimeout ? stalledMs : 0);
     this.#hasTimeout = hasTimeout;
     if (reported === this.#reportedBytes) return;
     this.#reportedBytes = reported;
-    this.#unread.count(socket, reported);
+    this.#options.unread.count(socket, reported);
   }
 }
 

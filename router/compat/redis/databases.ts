@@ -11,6 +11,7 @@ import {
   type TxnOutcome,
 } from "#router/routing";
 import { createKeyspace } from "../keyspaces.ts";
+import type { SharedSnapshotsOptions } from "../shared-snapshots.ts";
 import type { OpResult } from "./command.ts";
 
 /** The default of Redis. */
@@ -20,7 +21,8 @@ export const timeoutMs = 5_000;
 /** Timeout for creating a keyspace, which accepts requests only once its shards have their replicas. */
 const createTimeoutMs = 30_000;
 
-export type DatabaseRouter = Pick<Router, "read" | "execute" | "scan" | "deleteRange" | "admin" | "shardOf">;
+export type DatabaseRouter = Pick<Router, "read" | "execute" | "scan" | "deleteRange" | "admin" | "shardOf"> &
+  Pick<SharedSnapshotsOptions, "snapshots">;
 export interface DatabaseServices extends Pick<Services, "audit" | "accounts"> {
   readonly reservations: ReservationApi;
   readonly cachePeers: CachePeersApi;

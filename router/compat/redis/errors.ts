@@ -1,10 +1,28 @@
 import type { Code, TxnOpRejection } from "#proto";
-import { Problem } from "#router/http";
+import { Problem, tooMuchUnreadText } from "#router/http";
 import { type Failure, opFailureTexts } from "#router/routing";
 import type { KeyWork, OpResult } from "./command.ts";
 import { type Reply, ReplyError } from "./reply.ts";
 
 export const noAuthText = "NOAUTH Authentication required.";
+
+/** The outcome of a read that has waited in vain for memory. */
+export const memoryExhausted: Failure = {
+  kind: "failed",
+  code: "too_busy",
+  rejectedBy: "unread_responses",
+  detail: tooMuchUnreadText,
+  attempts: 1,
+};
+
+/** The outcome of a write that waited behind a failed one (R133). */
+export const earlierWriteFailed: Failure = {
+  kind: "failed",
+  code: "unavailable",
+  detail: "an earlier write of this connection has failed, so this one was not sent",
+  outcome: "not_applied",
+  attempts: 0,
+};
 
 /** Error replies for failures caused by the request or the value. The cluster causes all others. */
 const texts: Partial<Readonly<Record<Code, string>>> = {
@@ -50,14 +68,16 @@ function failureIn(outcomes: readonly OpResult[]): ReplyError | undefined {
   for (const outcome of outcomes) {
     if (isWritten(outcome)) written += 1;
     if (outcome.kind === "failed" && outcome.outcome === "unknown") worst = outcome;
+    else if (outcome.kind === "failed" && worst === earlierWriteFailed) worst = outcome;
     else if (outcome.kind === "failed") worst ??= outcome;
     else if (outcome.kind === "rejected" && !["precondition_failed", "not_found"].includes(outcome.reason))
       worst ??= outcome;
   }
   if (worst === undefined || written === 0) return worst && errorOf(worst);
-  return new ReplyError(
-    `TRYAGAIN outcome unknown: done for ${written} of ${outcomes.length} keys: ${detailOf(worst)}`,
-  );
+  const part = `${written} of ${outcomes.length} keys`;
+  const isDelete = outcomes.some(({ kind }) => kind === "deleted");
+  const done = isDelete ? `some keys were deleted (at least ${part} are gone)` : `done for ${part}`;
+  return new ReplyError(`TRYAGAIN outcome unknown: ${done}: ${detailOf(worst)}`);
 }
 
 function isWritten({ kind }: OpResult): boolean {

@@ -19,6 +19,8 @@ const remove: KeyCommand = {
   work: ([, ...names]) => deleting(names.map((key) => ({ kind: "delete", key }))),
 };
 
+const exists = reading(allKeys, -2, (outcomes) => count(outcomes, ({ kind }) => kind === "found"));
+
 /** All commands that execute as operations on the shards. */
 export const keyCommands: Readonly<Record<string, KeyCommand>> = {
   ...stringCommands,
@@ -32,7 +34,7 @@ export const keyCommands: Readonly<Record<string, KeyCommand>> = {
     if (value === undefined || more.length > 0) throw wrongArity(name);
     return deleting([comparedDelete(key, { value, equal: requiresEqual(condition) })]);
   }),
-  EXISTS: reading(allKeys, -2, (outcomes) => count(outcomes, ({ kind }) => kind === "found")),
+  EXISTS: { ...exists, work: (args, context) => ({ ...exists.work(args, context), ignoresValues: true }) },
   TYPE: reading(oneKey, 2, ([value]) => (value?.kind === "found" ? "string" : "none")),
   EXPIRE: expiring({ kind: "for", ms: 1000 }),
   PEXPIRE: expiring({ kind: "for", ms: 1 }),

@@ -1,19 +1,32 @@
-import { type Attribution, type GroupId, latin1Of, type TxnCompare, type TxnOp } from "#proto";
+import {
+  type Attribution,
+  type GroupId,
+  latin1Of,
+  type TxnCompare,
+  type TxnOp,
+  txnOpsMax,
+  txnReadBytesMax,
+} from "#proto";
 import type { Permissions } from "#router/http";
-import type { Failure, ReadSpec, TxnOutcome } from "#router/routing";
+import { confirmReads, type Failure, type Reading, type ReadSpec, type TxnOutcome } from "#router/routing";
 import type { KeyWork, OpResult, Responder } from "./command.ts";
 import { CommandQueue, type CommandQueueOptions, type Exclusive } from "./command-queue.ts";
 import type { Databases } from "./databases.ts";
 import { errorOf, isClusterFailure, replyOf } from "./errors.ts";
-import { confirmGets, fitsTransaction, tooLargeToBeAtomic } from "./multi-key.ts";
-import { PendingCommand } from "./pending-command.ts";
-import { nullArray, type Reply } from "./reply.ts";
+import type { LargeCommands } from "./large-commands.ts";
+import { type Operation, PendingCommand } from "./pending-command.ts";
+import { nullArray, type Reply, ReplyError } from "./reply.ts";
+
+const tooLargeToBeAtomic = new ReplyError(
+  `ERR MSET is atomic, and so limited to ${txnOpsMax} keys and ${txnReadBytesMax} bytes: divide it, or pipeline one SET for each key`,
+);
 
 /** Limits the keys of scripts that start together. Each of them conflicts with a write of any of those. */
 const groupKeysMax = 32;
 
 export interface PipelineOptions extends Pick<CommandQueueOptions, "clock" | "limits" | "unread"> {
   readonly databases: Databases;
+  readonly largeCommands: LargeCommands;
   /** The client's settings. They do not change while commands are in flight. */
   readonly choice: () => {
     readonly database: number;
@@ -42,7 +55,7 @@ interface ScriptGroup extends Exclusive {
   readonly scripts: QueuedScript[];
 }
 
-/** Turns the key commands of one client into the steps of its `CommandQueue`, and keeps each one atomic. */
+/** Turns the key commands of one client into the steps of its `CommandQueue` (R133). */
 export class Pipeline {
   readonly #options: PipelineOptions;
   readonly #queue: CommandQueue;
@@ -50,14 +63,20 @@ export class Pipeline {
 
   constructor(options: PipelineOptions) {
     this.#options = options;
-    const { databases, choice, clock, limits, unread } = options;
-    this.#queue = new CommandQueue({
+    this.#queue = this.#newQueue();
+  }
+
+  /** @param spec - how its gets read. Default: as the client has chosen */
+  #newQueue(spec?: ReadSpec): CommandQueue {
+    const { databases, choice, clock, limits, unread } = this.#options;
+    return new CommandQueue({
       clock,
       limits,
       unread,
       shardOf: this.#shardOf,
       perform: (request, done) => {
-        const { database, freshness, attribution, isAuthenticated } = choice();
+        const { database, freshness: chosen, attribution, isAuthenticated } = choice();
+        const freshness = spec ?? chosen;
         if (isAuthenticated) databases.perform(database, { ...request, freshness, attribution }, done);
         else for (const index of request.ops.keys()) done(tokenEnded, index);
       },
@@ -74,18 +93,40 @@ export class Pipeline {
 
   /**
    * Queues a command until the next `dispatch`.
-   * @throws ReplyError if it has more keys or bytes than one transaction
+   * @throws ReplyError if it must be atomic, and has more keys or bytes than one transaction
    */
   add(work: KeyWork, responder: Responder): void {
     const { ops, isAtomic } = work;
     const { choice } = this.#options;
     const isRead = ops.every(({ kind }) => kind === "get");
     if (isAtomic === true) this.#addAtomic(work, responder);
-    else if (isRead && choice().freshness.consistency === "stale") this.#addByKey(work, responder, true);
-    else if (ops.length === 1) this.#addByKey(work, responder);
-    else if (!fitsTransaction(ops)) throw tooLargeToBeAtomic;
+    else if (isRead && choice().freshness.consistency === "stale")
+      addOperations(this.#queue, new PendingCommand(work, responder), true);
+    else if (ops.length === 1) addOperations(this.#queue, new PendingCommand(work, responder), false);
     else if (isRead) this.#addReads(work, responder);
-    else this.#addAtomic(work, responder);
+    else if (ops.every(({ kind }) => kind === "delete")) this.#addDeletes(work, responder);
+    else if (fitsTransaction(ops)) this.#addAtomic(work, responder);
+    else throw tooLargeToBeAtomic;
+  }
+
+  /** Deletes the keys in one transaction if they fit it, and otherwise in pages. */
+  #addDeletes(work: KeyWork, responder: Responder): void {
+    if (!fitsTransaction(work.ops)) {
+      for (const operation of this.#byShard(work, responder)) this.#queue.add(operation);
+      return;
+    }
+    const run: Exclusive["run"] = (finished) =>
+      this.#transact([work], [], (outcome) => {
+        // Only the router and the shards know the number of shards, and the sizes of the stored values.
+        if (outcome.kind === "failed" && outcome.code === "request_too_large") {
+          this.#queue.continueWith(this.#byShard(work, responder));
+          return finished();
+        }
+        const reply = onlyReplyOf(repliesOf([work], outcome));
+        responder.respond(reply);
+        finished(reply);
+      });
+    this.#queue.add({ run, cancel: responder.respond });
   }
 
   #addAtomic(work: KeyWork, { respond }: Responder): void {
@@ -93,12 +134,16 @@ export class Pipeline {
     this.transact([work], conditions, (replies) => respond(onlyReplyOf(replies)));
   }
 
-  /** Queues the marks of a `WATCH`. They need no order among themselves, so each shard gets one batch. */
+  /** Queues the marks of a `WATCH`. */
   addWatch(work: KeyWork, responder: Responder): void {
+    for (const operation of this.#byShard(work, responder)) this.#queue.add(operation);
+  }
+
+  /** Groups operations that need no order among themselves, so that those of a shard share their batches. */
+  #byShard(work: KeyWork, responder: Responder): Operation[] {
     const command = new PendingCommand(work, responder);
-    const marks = work.ops.map((op, index) => ({ op, index, shard: this.#shardOf(op.key) ?? 0 }));
-    for (const { op, index } of marks.sort((a, b) => a.shard - b.shard))
-      this.#queue.add({ op, command, index, isUnordered: false });
+    const operations = work.ops.map((op, index) => ({ op, command, index, isUnordered: false }));
+    return [...Map.groupBy(operations, ({ op }) => this.#shardOf(op.key)).values()].flat();
   }
 
   /**
@@ -141,12 +186,25 @@ export class Pipeline {
     this.#queue.add(this.#lastScripts);
   }
 
-  /**
-   * Reads the keys independently, and in a transaction only if one of them changes meanwhile. The first round
-   * passes the read window, because the size of up to a thousand values is not known yet (R41).
-   */
+  /** Reads keys at one instant: by two rounds if they fit a transaction, and otherwise in a snapshot. */
   #addReads(work: KeyWork, responder: Responder): void {
-    const { databases, choice, limits } = this.#options;
+    const read = fitsTransaction(work.ops)
+      ? this.#addFirstRound(work, responder)
+      : (done: (reply: Reply) => void) => this.#readInSnapshot(work, responder, done);
+    const run: Exclusive["run"] = (finished) =>
+      read((reply) => {
+        responder.respond(reply);
+        finished();
+      });
+    this.#queue.add({ run });
+  }
+
+  /**
+   * Queues independent reads of the keys. They pass the read window, because the size of up to a thousand
+   * values is not known yet (R41).
+   * @returns the step that completes the command after them
+   */
+  #addFirstRound(work: KeyWork, responder: Responder): (done: (reply: Reply) => void) => void {
     let first: readonly OpResult[] = [];
     let firstReply: Reply = null;
     const reply = (outcomes: readonly OpResult[]): Reply => {
@@ -156,28 +214,55 @@ export class Pipeline {
     const respond = (given: Reply): void => {
       firstReply = given;
     };
-    this.#addByKey({ ...work, reply }, { ...responder, respond }, true);
-    const run = (finished: () => void): void => {
-      const end = (given: Reply): void => {
-        responder.respond(given);
-        finished();
+    const command = new PendingCommand({ ops: work.ops, reply }, { ...responder, respond }, txnReadBytesMax);
+    addOperations(this.#queue, command, true);
+    return (done) => {
+      const readInSnapshot = (): void => {
+        firstReply = null;
+        command.discard();
+        this.#readInSnapshot(work, responder, done);
       };
-      if (first.length === 0) return end(firstReply);
-      const { database, freshness } = choice();
-      const read = (get: TxnOp, done: (outcome: OpResult) => void): void =>
-        databases.perform(database, { ops: [get], freshness }, done);
-      confirmGets({ gets: work.ops, first, read, valueBytesMax: limits().maxValueBytes }, (areCurrent) => {
-        if (areCurrent) end(firstReply);
-        else if (!fitsTransaction(work.ops, first)) end(tooLargeToBeAtomic);
-        else this.#transact([work], [], (replies) => end(onlyReplyOf(replies)));
+      if (command.lacksMemory) return readInSnapshot();
+      if (first.length === 0) return done(firstReply);
+      this.#confirm(work.ops, first, (areCurrent) => {
+        if (areCurrent) return done(firstReply);
+        this.#transact([work], [], (outcome) => {
+          const locked = onlyReplyOf(repliesOf([work], outcome));
+          // The values may have grown, the keys may span too many shards, or writers may have won the locks.
+          if (locked instanceof ReplyError) readInSnapshot();
+          else done(locked);
+        });
       });
     };
-    this.#queue.add({ run });
   }
 
-  #addByKey(work: KeyWork, responder: Responder, isUnordered = false): void {
-    const command = new PendingCommand(work, responder);
-    for (const [index, op] of work.ops.entries()) this.#queue.add({ op, command, index, isUnordered });
+  /** Checks by a second round of reads that the first has seen one state (R88). */
+  #confirm(gets: readonly TxnOp[], first: readonly OpResult[], done: (areCurrent: boolean) => void): void {
+    const { databases, choice } = this.#options;
+    const { database, freshness } = choice();
+    const readings = new Map<TxnOp, Reading>();
+    for (const [at, get] of gets.entries()) {
+      const reading = readingOf(first[at]);
+      if (reading !== undefined) readings.set(get, reading);
+    }
+    const read = (get: TxnOp, report: (reading: Reading | undefined) => void): void =>
+      databases.perform(database, { ops: [get], freshness }, (outcome) => report(readingOf(outcome)));
+    confirmReads(readings, read, done);
+  }
+
+  /** The gets have a queue of their own, so that a slow client cannot delay the large reads of others. */
+  #readInSnapshot(work: KeyWork, responder: Responder, done: (reply: Reply) => void): void {
+    const { largeCommands, choice } = this.#options;
+    const read = (spec: ReadSpec): Promise<Reply> =>
+      new Promise((respond) => {
+        // `largeCommands` has admitted the memory of the reply.
+        const command = new PendingCommand(work, { ...responder, respond, reserve: () => {} });
+        command.isAdmitted = true;
+        const queue = this.#newQueue(spec);
+        addOperations(queue, command, true);
+        queue.dispatch(true);
+      });
+    void largeCommands.read(choice().database, work, read).then(done);
   }
 
   /**
@@ -192,16 +277,16 @@ export class Pipeline {
       };
       const compares = conditions();
       if (compares === undefined) end(nullArray);
-      else this.#transact(works, compares, end);
+      else this.#transact(works, compares, (outcome) => end(repliesOf(works, outcome)));
     };
     this.#queue.add({ run, cancel: done });
   }
 
-  #transact(works: readonly KeyWork[], compares: readonly TxnCompare[], done: (reply: Reply) => void): void {
-    const end = (outcome: TxnOutcome): void => {
-      if (outcome.kind === "applied") done(outcome.succeeded ? repliesOf(works, outcome.results) : nullArray);
-      else done(errorOf(outcome.kind === "failed" ? outcome : outcome.rejection));
-    };
+  #transact(
+    works: readonly KeyWork[],
+    compares: readonly TxnCompare[],
+    end: (outcome: TxnOutcome) => void,
+  ): void {
     const choice = this.#options.choice();
     const ops = works.flatMap((work) => work.ops);
     if (choice.isAuthenticated) this.#options.databases.transact(choice, { if: compares, then: ops }, end);
@@ -215,6 +300,21 @@ export class Pipeline {
   dispatch(mayRead: boolean): void {
     this.#queue.dispatch(mayRead);
   }
+}
+
+function addOperations(queue: CommandQueue, command: PendingCommand, isUnordered: boolean): void {
+  for (const [index, op] of command.work.ops.entries()) queue.add({ op, command, index, isUnordered });
+}
+
+/** Whether the keys and the values that the operations carry are within the limits of one transaction. */
+function fitsTransaction(ops: readonly TxnOp[]): boolean {
+  const bytes = ops.reduce((sum, op) => sum + op.key.length + ("value" in op ? op.value.length : 0), 0);
+  return ops.length <= txnOpsMax && bytes <= txnReadBytesMax;
+}
+
+/** @returns undefined if the read has failed */
+function readingOf(outcome: OpResult | undefined): Reading | undefined {
+  return outcome?.kind === "found" || outcome?.kind === "absent" ? outcome : undefined;
 }
 
 /** @param finished - receives the reply of a script that the cluster has failed, if there is one */
@@ -248,10 +348,13 @@ function onlyReplyOf(replies: Reply): Reply {
   return replies === nullArray ? 0 : replies;
 }
 
-function repliesOf(works: readonly KeyWork[], outcomes: readonly OpResult[]): Reply {
+/** @returns the reply of each command, `nullArray` if a condition failed, or the transaction's error */
+function repliesOf(works: readonly KeyWork[], outcome: TxnOutcome): Reply {
+  if (outcome.kind !== "applied") return errorOf(outcome.kind === "failed" ? outcome : outcome.rejection);
+  if (!outcome.succeeded) return nullArray;
   let at = 0;
   return works.map((work) => {
-    const own = outcomes.slice(at, at + work.ops.length);
+    const own = outcome.results.slice(at, at + work.ops.length);
     at += work.ops.length;
     return replyOf(work, own);
   });

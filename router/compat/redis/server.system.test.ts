@@ -76,6 +76,7 @@ class Fixture {
         });
       },
       admin: () => {},
+      snapshots: { open: (_, respond) => respond(rejected), renew: () => {}, close: () => {} },
       // Each key has a shard of its own.
       shardOf: (_, key) => Buffer.from(key).reduce((id, byte) => 31 * id + byte, 0),
     };
@@ -307,7 +308,7 @@ describe("tokens", () => {
     const value = "v".repeat(20_000);
     const command = `*3\r\n$3\r\nSET\r\n$1\r\na\r\n$${value.length}\r\n${value}`;
     expect(await new Fixture(tokens).send(command)).toEqual([
-      "-ERR the command is too long: see max_value_bytes",
+      expect.stringMatching(/^-ERR the command is too long/),
     ]);
   });
 });

@@ -15,6 +15,7 @@ import { Connection } from "./connection.ts";
 import type { ConnectionOptions } from "./connection-state.ts";
 import { Cursors } from "./cursors.ts";
 import { Databases } from "./databases.ts";
+import { LargeCommands } from "./large-commands.ts";
 import type { ScriptRunner } from "./scripts/batch.ts";
 import { Scripts } from "./scripts/scripts.ts";
 
@@ -25,7 +26,7 @@ const tooManyClients = "-ERR max number of clients reached\r\n";
 
 export interface RedisServerOptions
   extends TokenSources,
-    Omit<ConnectionOptions, "tokens" | "databases" | "cursors" | "scripts"> {
+    Omit<ConnectionOptions, "tokens" | "databases" | "largeCommands" | "cursors" | "scripts"> {
   readonly logger: Logger;
   /** If absent, connections are not encrypted. */
   readonly tls?: TlsIdentity;
@@ -64,6 +65,7 @@ export class RedisServer {
       ...options,
       tokens: this.#tokens,
       databases,
+      largeCommands: new LargeCommands(router, clock, options.unread),
       scripts: runner && new Scripts({ ...options, runner, databases, reservations, cachePeers }),
       cursors: new Cursors(random, cachePeers),
     };

@@ -55,7 +55,7 @@ export class Transaction {
   #reserve(ops: number, bytes: number): void {
     if (this.#ops + ops > txnOpsMax || this.#bytes + bytes > bytesMax)
       throw new ReplyError(
-        `ERR a transaction is limited to ${txnOpsMax} keys, including watched keys, and ${bytesMax} bytes`,
+        `ERR a transaction is limited to ${txnOpsMax} keys, including watched keys, and ${bytesMax} bytes: divide it, or pipeline the commands without MULTI`,
       );
     this.#ops += ops;
     this.#bytes += bytes;
