@@ -298,3 +298,15 @@ it("connect-redis keeps sessions", async () => {
   await store.destroy("one");
   expect(await store.get("one")).toBeFalsy();
 });
+
+it("connect-redis lists and clears more sessions than a transaction holds", async () => {
+  const redis = createClient({ socket: { port } });
+  onTestFinished(() => redis.destroy());
+  await redis.connect();
+  const store = new RedisStore({ client: redis, prefix: "many:" });
+  const sessions = Array.from({ length: 1_001 }, (_, i): [string, string] => [`many:${i}`, "{}"]);
+  await Promise.all([redis.mSet(sessions.slice(0, 500)), redis.mSet(sessions.slice(500))]);
+  expect(await store.all()).toHaveLength(1_001);
+  await store.clear();
+  expect(await store.length()).toBe(0);
+});

@@ -4,7 +4,7 @@ import { isFailure, type ReadSpec } from "#router/routing";
 import { type Clock, invariant, type Permit, WorkQueue } from "#runtime";
 import { SharedSnapshots } from "../shared-snapshots.ts";
 import type { KeyWork } from "./command.ts";
-import { type DatabaseRouter, databasesCount, isMissing, keyspaceOf, timeoutMs } from "./databases.ts";
+import { type DatabaseRouter, databasesCount, isMissing, keyspaceOf } from "./databases.ts";
 import { errorOf, memoryExhausted } from "./errors.ts";
 import type { Reply } from "./reply.ts";
 
@@ -12,8 +12,11 @@ import type { Reply } from "./reply.ts";
 export const largeCommandBytesMax: number = 32 * 1024 * 1024;
 /** The memory that is reserved for each key of such a command, before the size of its keys is known. */
 const keyBytes = 512;
-/** How long a read waits for clients to receive the replies of earlier ones. */
-const memoryWaitMs = 30_000;
+/**
+ * How long a read waits for its snapshot, and then for memory. Both follow the reads of other clients, so the
+ * timeout of a shard request would be too short.
+ */
+const waitMsMax = 30_000;
 
 /**
  * Admits the commands of a process that exceed a transaction. They wait in order of arrival, so that their
@@ -52,7 +55,7 @@ export class LargeCommands {
   async read(database: number, work: KeyWork, read: (spec: ReadSpec) => Promise<Reply>): Promise<Reply> {
     const snapshots = this.#snapshots[database];
     invariant(snapshots !== undefined, "SELECT accepts only a database that exists");
-    const outcome = await snapshots.use(timeoutMs, async (snapshot) => {
+    const outcome = await snapshots.use(waitMsMax, async (snapshot) => {
       const permit = await new Promise<Permit>((start) => this.#reads.submit({ size: () => 1, start }));
       const hasMemory = await this.#awaitMemory();
       const reply = hasMemory ? await read({ consistency: "linearizable", snapshot }) : memoryExhausted;
@@ -64,13 +67,13 @@ export class LargeCommands {
     return isMissing(outcome) ? work.reply(work.ops.map(() => ({ kind: "absent" }))) : errorOf(outcome);
   }
 
-  /** @returns false if unread replies have filled the memory for `memoryWaitMs` */
+  /** @returns false if unread replies have filled the memory for `waitMsMax` */
   async #awaitMemory(): Promise<boolean> {
     if (this.#unread.admits(txnReadBytesMax)) return true;
     return await new Promise((resolve) =>
       this.#unread.defer({
         bytes: txnReadBytesMax,
-        deadlineMs: this.#clock.nowMs() + memoryWaitMs,
+        deadlineMs: this.#clock.nowMs() + waitMsMax,
         isBlocking: () => false,
         retry: () => resolve(true),
         reject: () => resolve(false),
