@@ -262,9 +262,9 @@ export class Connection {
     const hasTimeout = (holdsMemory && !isServing) || this.#state.client.permissions === undefined;
     if (hasTimeout !== this.#hasTimeout) socket.setTimeout(hasTimeout ? stalledMs : 0);
     this.#hasTimeout = hasTimeout;
-    if (reported === this.#reportedBytes) return;
+    if (reported === 0 && this.#reportedBytes === 0) return;
     this.#reportedBytes = reported;
-    this.#options.unread.count(socket, reported);
+    this.#options.unread.count(socket, reported, isServing);
   }
 }
 

@@ -48,8 +48,8 @@ class Fixture {
   readonly found: WeakRef<object>[] = [];
   /** The number of requests at the time of each range deletion. */
   readonly cleared: number[] = [];
-  readonly unread = new UnreadResponses(realClock());
   readonly clock = realClock();
+  readonly unread = new UnreadResponses(this.clock);
   readonly server: RedisServer;
   #port: Promise<number>;
 
@@ -450,6 +450,19 @@ it("R41: a large read that gets no memory in time fails, and the connection stay
     expect.stringMatching(/^-CLUSTERDOWN too many response bytes/),
     "+OK",
   ]);
+});
+
+it("R41: a client that waits for its reply is not closed as stalled", async () => {
+  const fixture = new Fixture();
+  fixture.onWrite = () => undefined;
+  const count = vi.spyOn(fixture.unread, "count");
+  const socket = await fixture.connect();
+  socket.write(`*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1000000\r\n${"x".repeat(1_000_000)}\r\n`);
+  await expect.poll(() => fixture.requests.length).toBe(1);
+  vi.spyOn(fixture.clock, "nowMs").mockReturnValue(fixture.clock.nowMs() + 60_000);
+  fixture.unread.add(new Socket(), unreadBytesSoftMax - 500_000);
+  expect(fixture.unread.admits(100_000)).toBe(false);
+  count.mock.lastCall?.[0].destroy();
 });
 
 it("R41: a client that reads its replies may pipeline more than the limits hold", {

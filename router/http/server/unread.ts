@@ -21,6 +21,8 @@ interface Backlog {
   progressMs: number;
   /** `queuedBytesOf` the socket at that time. */
   queuedBytes: number;
+  /** The connection waits for this server and not for its client, so it is never closed as stalled. */
+  isServing?: boolean;
 }
 
 /**
@@ -57,8 +59,12 @@ export class UnreadResponses {
   }
 
   /** Sets the size of the socket's backlog. */
-  count(socket: Socket, bytes: number): void {
+  count(socket: Socket, bytes: number, isServing = false): void {
     if (bytes >= countedBytesMin || this.#of(socket) > 0) this.#set(socket, bytes);
+    const backlog = this.#backlogs.get(socket);
+    if (backlog === undefined) return;
+    if (backlog.isServing === true) backlog.progressMs = this.#clock.nowMs();
+    backlog.isServing = isServing;
   }
 
   /** Whether a response of this size may be queued now. If not, the caller drops it and calls `defer`. */
@@ -79,7 +85,7 @@ export class UnreadResponses {
     let activeBytes = this.#bytes;
     const nowMs = this.#clock.nowMs();
     for (const [socket, backlog] of this.#backlogs) {
-      if (nowMs - backlog.progressMs < graceMs) continue;
+      if (backlog.isServing === true || nowMs - backlog.progressMs < graceMs) continue;
       const queuedBytes = queuedBytesOf(socket);
       if (queuedBytes !== backlog.queuedBytes) {
         Object.assign(backlog, { progressMs: nowMs, queuedBytes });
