@@ -1,14 +1,12 @@
 import { badParameter, KvorumError, restated } from "../base/errors.ts";
 import type { Call, Key } from "../base/types.ts";
 import { atMost } from "../base/within.ts";
-import { type EncodedBatch, operationsMax, sendBatch } from "../requests/batch.ts";
+import { batchLengthMax, type EncodedBatch, operationsMax, sendBatch } from "../requests/batch.ts";
 import { errorOfProblem } from "../requests/failure.ts";
 import type { Operation, OperationResult } from "../requests/operations.ts";
 import type { Space } from "../requests/space.ts";
 import { binaryOf, escapeKey } from "../values/bytes.ts";
 
-/** Even as UTF-8, a batch of this length stays below the 1 MiB that proxies accept by default. */
-const lengthMax = 256 * 1024;
 const batchesAtOnce = 4;
 /** The server's limit. It would reject such a key only after earlier batches were applied. */
 const keyBytesMax = 4_096;
@@ -33,7 +31,7 @@ interface GroupedBatch extends Pick<EncodedBatch, "groups" | "routingKey"> {
  * further batch starts, and those in flight are awaited, so that the error can list what was applied.
  * @param writes - by key, in the form of `Entry.key`. One write per key needs no order among the batches.
  * @param hasLease - a put with a lease is a transaction of its own, so it cannot be in a group
- * @returns the results, in no order
+ * @returns the result for each key of `writes`
  */
 export async function writeMany(
   space: Space,
@@ -41,7 +39,7 @@ export async function writeMany(
   writes: ReadonlyMap<string, Operation<unknown>>,
   options: Call,
   hasLease = false,
-): Promise<OperationResult[]> {
+): Promise<ReadonlyMap<string, OperationResult>> {
   const batches: EncodedWrite[][] = [];
   let room = 0;
   for (const [own, { key, body }] of writes) {
@@ -52,7 +50,7 @@ export async function writeMany(
     const json = JSON.stringify(await body());
     if (json.length > room || batches.at(-1)?.length === operationsMax) {
       batches.push([]);
-      room = lengthMax;
+      room = batchLengthMax;
     }
     room -= json.length;
     batches.at(-1)?.push({ own, key, binaryKey, json, writes: true });
@@ -81,7 +79,7 @@ export async function writeMany(
   };
   await Promise.all(Array.from({ length: batchesAtOnce }, send));
   const [first] = errors;
-  if (first === undefined) return [...applied.values()];
+  if (first === undefined) return applied;
   const [key, cause] = first;
   const appliedKeys = [...writes.keys()].filter((own) => applied.has(own));
   const isUnapplied =

@@ -11,6 +11,8 @@ import { jsonOf, replyOf } from "./transport/http.ts";
 
 /** The server's limit for one batch or transaction. */
 export const operationsMax = 1_000;
+/** Even as UTF-8, a batch of this length stays below the 1 MiB that proxies accept by default. */
+export const batchLengthMax: number = 256 * 1024;
 
 /** The result or error of each operation. A failed operation does not affect the others. */
 export type BatchResults<Ops extends readonly Operation<unknown>[]> = {
@@ -43,23 +45,46 @@ export async function runBatch<const Ops extends readonly Operation<unknown>[]>(
   return (await Promise.all(results)) as BatchResults<Ops>;
 }
 
-/** @param keys - `own` is the key without the prefix, as its entry has it; `whole` includes the prefix */
+/**
+ * Reads any number of keys in batches. The sizes of the values are not known in advance, and the server
+ * rejects each get whose value does not fit the response. Those keys are read again. The next batch has only
+ * as many keys as have fitted, because the server also reads the values that it rejects.
+ * @param keys - `own` is the key without the prefix, as its entry has it; `whole` includes the prefix
+ */
 export async function getMany<T>(
   space: Space,
   keys: readonly { readonly own: Key; readonly whole: Key }[],
   decoding: Decoding<T>,
   options: Read,
 ): Promise<(Entry<T> | null)[]> {
-  const entries: (Entry<T> | null)[] = [];
-  for (let at = 0; at < keys.length; at += operationsMax) {
-    const part = keys.slice(at, at + operationsMax);
-    const gets = part.map(({ own, whole }) => getOperation(own, decoding, whole));
-    for (const result of await runBatch(space, gets, options)) {
-      if (result instanceof KvorumError) throw result;
-      entries.push(result);
+  const entries: (Entry<T> | null)[] = keys.map(() => null);
+  const unread = keys.map(({ own, whole }, index) => ({ ...getOperation(own, decoding, whole), index }));
+  let countMax = operationsMax;
+  while (unread.length > 0) {
+    const gets = unread.splice(0, countThatFits(unread.slice(0, countMax)));
+    const results = await runBatch(space, gets, options);
+    const rejected = gets.filter((_, i) => KvorumError.is(results[i], "request_too_large"));
+    const fitted = gets.length - rejected.length;
+    if (fitted === 0) throw results[0];
+    for (const [i, { index }] of gets.entries()) {
+      const result = results[i] ?? null;
+      if (!(result instanceof KvorumError)) entries[index] = result;
+      else if (result.code !== "request_too_large") throw result;
     }
+    unread.unshift(...rejected);
+    countMax = rejected.length > 0 ? fitted : Math.min(2 * countMax, operationsMax);
   }
   return entries;
+}
+
+/** The number of leading gets whose keys fit one request, and at least 1. */
+function countThatFits(gets: readonly Operation<unknown>[]): number {
+  let length = 0;
+  for (const [i, { key }] of gets.entries()) {
+    length += key.length;
+    if (i > 0 && length > batchLengthMax) return i;
+  }
+  return gets.length;
 }
 
 export interface EncodedBatch extends Pick<Request, "routingKey"> {
