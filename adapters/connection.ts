@@ -1,5 +1,7 @@
-import { type Addresses, Kvorum, KvorumError, type Operation } from "#client";
+import { type Addresses, Kvorum } from "#client";
 import {
+  type AdapterAccess,
+  adapterAccess,
   badParameter,
   type Check,
   fields,
@@ -8,13 +10,8 @@ import {
   isObject,
   mismatch,
   nullable,
-  throwAfterPart,
   type Warn,
-  warnings,
 } from "#client/internal";
-
-/** The server's limit for one request. */
-const batchMax = 1_000;
 
 /** The longest TTL that servers accept: 3,650 days. */
 const ttlMsMax = 315_360_000_000;
@@ -34,19 +31,20 @@ export interface AdapterOptions {
 /** The argument of an adapter's constructor: its options, a client, or addresses. */
 export type AdapterArgument<Options = AdapterOptions> = Options | Kvorum | Addresses;
 
-export interface Connection<Options> {
+export interface Connection<Options> extends AdapterAccess {
   readonly kv: Kvorum;
   readonly prefix: string;
   readonly options: Partial<Options>;
-  /** Reports a harmless mistake once, as the client does. */
-  readonly warn: Warn;
 }
 
 /** The client checks these. */
 const passed: Check = (value) => value;
 const isClient = (value: unknown): value is Kvorum => isObject(value) && typeof value["txn"] === "function";
 
-const checkClient = is("a Kvorum client", isClient);
+const checkClient = is(
+  "a Kvorum client of the adapter's release",
+  (value) => isObject(value) && adapterAccess in value,
+);
 
 /**
  * A number is accepted as its digits. Anything else would give unrelated items one key, such as
@@ -79,7 +77,7 @@ export function connect<Options extends AdapterOptions>(
   const name = `${adapter}: options`;
   if (client !== undefined) checkClient(client, `${name}.client`, ignore);
   const kv = client === undefined ? new Kvorum({ urls, url, keyspace }) : inKeyspace(client, keyspace);
-  const warn = (kv as { readonly [warnings]?: Warn })[warnings] ?? ignore;
+  const access = (kv as Kvorum & { readonly [adapterAccess]: AdapterAccess })[adapterAccess];
   const table = {
     client: passed,
     urls: passed,
@@ -88,8 +86,8 @@ export function connect<Options extends AdapterOptions>(
     prefix: nullable(checkText),
     ...own,
   };
-  const { prefix = defaultPrefix } = fields(table)(options, name, warn) as AdapterOptions;
-  return { kv, prefix, options, warn };
+  const { prefix = defaultPrefix } = fields(table)(options, name, access.warn) as AdapterOptions;
+  return { ...access, kv, prefix, options };
 }
 
 function inKeyspace(client: Kvorum, keyspace: string | undefined): Kvorum {
@@ -130,25 +128,4 @@ export function cacheTtl(ttl: unknown, unitMs = 1): { readonly ttl?: number } {
   const ms = isNumeric ? Number(ttl ?? 0) * unitMs : Number.NaN;
   if (Number.isNaN(ms)) mismatch("ttl", `a number of ${unitMs === 1 ? "milliseconds" : "seconds"}`, ttl);
   return ms === 0 || ms === Number.POSITIVE_INFINITY ? {} : { ttl: boundedTtl(ms) };
-}
-
-/**
- * Runs operations in batches.
- * @throws KvorumError of the first that failed; others in its batch may have been
- * applied
- */
-export async function doAll<R>(kv: Kvorum, operations: readonly Operation<R>[]): Promise<readonly R[]> {
-  const all: R[] = [];
-  try {
-    for (let at = 0; at < operations.length; at += batchMax) {
-      const results = await kv.batch(operations.slice(at, at + batchMax));
-      all.push(...(results.filter((result) => !KvorumError.is(result)) as R[]));
-      const errors = results.filter((result) => KvorumError.is(result));
-      if (errors.length > 0) throw errors.find(({ outcome }) => outcome === "unknown") ?? errors[0];
-    }
-  } catch (error) {
-    if (all.length === 0 || !operations.some(({ writes }) => writes)) throw error;
-    throwAfterPart(error, `${all.length} of ${operations.length} operations were applied`);
-  }
-  return all;
 }

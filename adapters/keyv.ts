@@ -11,7 +11,6 @@ import {
   type Connection,
   cacheTtl,
   connect,
-  doAll,
   rangeToClear,
   textOf,
 } from "./connection.ts";
@@ -67,37 +66,36 @@ export class KeyvKvorum extends EventEmitter {
   }
 
   async set(key: string, value: Value, ttl?: number): Promise<boolean> {
+    const put = () => this.#kv.at("", this.#codecOf(value)).put(this.#name(key), value, cacheTtl(ttl));
     if (isExpired(ttl)) await this.delete(key);
-    else await this.#kv.at("", this.#codecOf(value)).put(this.#name(key), value, cacheTtl(ttl));
+    else await this.#connection.outsideTransaction(put);
     return true;
   }
 
   /** Resolves to `true` for each item. Keyv 5 returns that, although its type for stores says `void`. */
   setMany(items: Item[]): Promise<void>;
   async setMany(items: Item[]): Promise<unknown> {
-    await doAll<unknown>(
-      this.#kv,
-      items.map(({ key, value, ttl }) =>
-        isExpired(ttl)
-          ? op.delete(this.#name(key))
-          : op.put(this.#name(key), value, { ...cacheTtl(ttl), codec: this.#codecOf(value) }),
-      ),
+    const writes = items.map(({ key, value, ttl }) =>
+      isExpired(ttl)
+        ? op.delete(this.#name(key))
+        : op.put(this.#name(key), value, { ...cacheTtl(ttl), codec: this.#codecOf(value) }),
     );
+    await this.#connection.writeAll("setMany", writes);
     return items.map(() => true);
   }
 
   async delete(key: string): Promise<boolean> {
-    return (await this.#kv.delete(this.#name(key))).deleted;
+    const { deleted } = await this.#connection.outsideTransaction(() => this.#kv.delete(this.#name(key)));
+    return deleted;
   }
 
   /** @returns whether all keys existed; under Keyv 6, whether each key existed */
   deleteMany(keys: string[]): Promise<boolean>;
   async deleteMany(keys: string[]): Promise<boolean | boolean[]> {
-    const results = await doAll(
-      this.#kv,
-      keys.map((key) => op.delete(this.#name(key))),
-    );
-    const existed = results.map(({ deleted }) => deleted);
+    const names = keys.map((key) => this.#name(key));
+    const deletes = names.map((name) => op.delete(name));
+    const results = await this.#connection.writeAll("deleteMany", deletes);
+    const existed = names.map((name) => results.get(name)?.deleted === true);
     return this.#isKeyv6 ? existed : existed.every(Boolean);
   }
 
@@ -113,8 +111,10 @@ export class KeyvKvorum extends EventEmitter {
   /** Deletes the items of this namespace, or those that have none. It is not atomic. */
   async clear(): Promise<void> {
     const scan = this.#kv.scan(rangeToClear(this.#name("")), { keysOnly: true });
-    for await (const { entries } of scan.pages())
-      await this.#kv.deleteMany(entries.filter((entry) => this.#owns(entry)).map(({ key }) => key));
+    for await (const { entries } of scan.pages()) {
+      const deletes = entries.filter((entry) => this.#owns(entry)).map(({ key }) => op.delete(key));
+      await this.#connection.writeAll("clear", deletes);
+    }
   }
 
   async *iterator<T>(): AsyncGenerator<(string | Awaited<T> | undefined)[], void> {

@@ -2,18 +2,17 @@
  * A driver for unstorage, and so for Nitro and Nuxt: `import kvorumDriver from "kvorum/unstorage"`.
  * @module
  */
-import type { Driver, WatchCallback } from "unstorage";
-import { bytes, type Codec, type Kvorum, KvorumError, op, text, type Watch } from "#client";
-import type { Warn } from "#client/internal";
+import type { Driver } from "unstorage";
+import { bytes, type Codec, type Kvorum, op, text, type Value } from "#client";
 import {
   type AdapterArgument,
   type AdapterOptions,
   cacheTtl,
   connect,
-  doAll,
   rangeToClear,
   textOf,
 } from "./connection.ts";
+import { ItemWatch } from "./unstorage-watch.ts";
 
 export type { AdapterOptions } from "./connection.ts";
 
@@ -26,8 +25,11 @@ interface TtlOptions {
   readonly ttl?: number;
 }
 
-/** Delay before a rejected watch is retried. The rejection may be temporary, as during token rotation. */
-const retryDelayMs = 5_000;
+/** unstorage's own drivers return a `Buffer`. A browser or worker may lack that class. */
+const rawCodec: Codec<Uint8Array> = {
+  ...bytes,
+  decode: (value) => globalThis.Buffer?.from(value.buffer, value.byteOffset, value.length) ?? value,
+};
 
 /** `getItem` may meet an item of `setItemRaw`, as `snapshot` does. Bytes that are not UTF-8 stay bytes. */
 const itemCodec: Codec<string | Uint8Array> = {
@@ -37,7 +39,7 @@ const itemCodec: Codec<string | Uint8Array> = {
     try {
       return await text.decode(value, contentType);
     } catch {
-      return value;
+      return rawCodec.decode(value, contentType);
     }
   },
 };
@@ -49,13 +51,17 @@ const ownOptions = { ttl: (ttl: unknown) => cacheTtl(ttl, 1_000), driver: () => 
 export function kvorumDriver(
   argument: AdapterArgument<KvorumDriverOptions> = {},
 ): Driver<KvorumDriverOptions, Kvorum> {
-  const { kv, prefix, options, warn } = connect("kvorumDriver", argument, "unstorage/", ownOptions);
+  const connection = connect("kvorumDriver", argument, "unstorage/", ownOptions);
+  const { kv, prefix, options, warn, outsideTransaction, writeAll } = connection;
   const nameOf = (key: string): string => prefix + textOf(key, "kvorumDriver: key", warn);
   const texts = kv.at(prefix, itemCodec);
-  const raw = kv.at(prefix, bytes);
+  const raw = kv.at(prefix, rawCodec);
   const watches = new Set<AbortController>();
   const ttlOf = (own: TtlOptions = {}, common: TtlOptions = {}): TtlOptions =>
     cacheTtl(own.ttl ?? common.ttl ?? options.ttl, 1_000);
+  const setItem = async (key: string, value: Value, own?: TtlOptions): Promise<void> => {
+    await outsideTransaction(() => kv.put(nameOf(key), value, ttlOf(own)));
+  };
 
   return {
     name: "kvorum",
@@ -68,20 +74,16 @@ export function kvorumDriver(
       const entries = await texts.getMany(items.map(({ key }) => key));
       return items.map(({ key }, i) => ({ key, value: entries[i]?.value ?? null }));
     },
-    async setItem(key, value, own) {
-      await kv.put(nameOf(key), value, ttlOf(own));
-    },
+    setItem,
+    setItemRaw: setItem,
     async setItems(items, common) {
-      await doAll(
-        kv,
-        items.map(({ key, value, options: own }) => op.put(nameOf(key), value, ttlOf(own, common))),
+      const puts = items.map(({ key, value, options: own }) =>
+        op.put(nameOf(key), value, ttlOf(own, common)),
       );
-    },
-    async setItemRaw(key, value, own) {
-      await kv.put(nameOf(key), value, ttlOf(own));
+      await writeAll("setItems", puts);
     },
     async removeItem(key) {
-      await raw.delete(key);
+      await outsideTransaction(() => raw.delete(key));
     },
     async getKeys(base = "") {
       const keys: string[] = [];
@@ -89,15 +91,13 @@ export function kvorumDriver(
       return keys;
     },
     async clear(base = "") {
-      await kv.deleteRange(rangeToClear(nameOf(base)));
+      await outsideTransaction(() => kv.deleteRange(rangeToClear(nameOf(base))));
     },
     async watch(callback) {
       const controller = new AbortController();
-      const watch = raw.watch({}, { signal: controller.signal });
-      // Wait for `ready`, after which no change is missed.
-      for await (const _ of watch) break;
+      const watch = new ItemWatch(raw, controller.signal, callback, warn);
+      await outsideTransaction(() => watch.start());
       watches.add(controller);
-      void follow(watch, controller.signal, callback, warn);
       return () => {
         watches.delete(controller);
         controller.abort();
@@ -111,26 +111,3 @@ export function kvorumDriver(
 
 // biome-ignore lint/style/noDefaultExport: Nitro and Nuxt take a driver by its module's name
 export default kvorumDriver;
-
-/** unstorage has no event for an error or for missed changes, so each is a warning. */
-async function follow(
-  watch: Watch<Uint8Array>,
-  signal: AbortSignal,
-  notify: WatchCallback,
-  warn: Warn,
-): Promise<void> {
-  while (!signal.aborted) {
-    try {
-      for await (const change of watch) {
-        if (change.type === "put") notify("update", change.entry.key);
-        else if (change.type === "delete" || change.type === "expire") notify("remove", change.key);
-        else if (change.type === "reset") warn("kvorumDriver: a watch may have missed removals", true);
-      }
-    } catch (error) {
-      if (signal.aborted) return;
-      if (!KvorumError.is(error)) throw error;
-      warn(`kvorumDriver: a watch reports no changes while it is rejected with ${error.code}`);
-      await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
-    }
-  }
-}
