@@ -6,7 +6,6 @@ import type { ClientRateLimitInfo, Options, Store } from "express-rate-limit";
 import { type Kvorum, KvorumError, op, when } from "#client";
 import { badParameter } from "#client/internal";
 import {
-  type AdapterArgument,
   type AdapterOptions,
   boundedTtl,
   type Connection,
@@ -17,15 +16,9 @@ import {
 
 export type { AdapterOptions } from "./connection.ts";
 
-const defaultPrefix = "rate-limit/";
-
-/** The default prefixes that limiters have taken, for each client. Stores without a client share one set. */
-const taken = new WeakMap<object, Set<string>>();
-
 /**
  * Counts hits across all servers. Each hit counts once, even if it is retried after a lost response. Limiters
- * share their counts if they have the same `prefix`. The default is `rate-limit/WINDOW_MS/LIMIT/`, which is
- * the same on each server, and separates limiters with different settings.
+ * share their counts exactly if their stores have the same `prefix`.
  */
 export class KvorumRateLimitStore implements Store {
   readonly localKeys = false;
@@ -37,37 +30,32 @@ export class KvorumRateLimitStore implements Store {
   #settings: string | undefined;
   #conflict: KvorumError | undefined;
 
-  constructor(argument: AdapterArgument = {}) {
-    this.#connection = connect("KvorumRateLimitStore", argument, defaultPrefix);
+  /** @throws KvorumError `bad_parameter` without a `prefix` */
+  constructor(options: AdapterOptions & { readonly prefix: string }) {
+    if (options?.prefix === undefined || options.prefix === null)
+      throw badParameter(
+        "KvorumRateLimitStore: options.prefix is required, because limiters with one prefix share their " +
+          'counts; name the limiter, as in { client, prefix: "rate-limit/login/" }',
+      );
+    this.#connection = connect("KvorumRateLimitStore", options, "");
     this.prefix = this.#connection.prefix;
     this.#kv = this.#connection.kv;
   }
 
-  /** @throws KvorumError `bad_parameter` if another limiter has the same counts by accident */
+  /**
+   * @throws KvorumError `bad_parameter` if another limiter uses this store. The library only logs that error,
+   * so each later call throws it too.
+   */
   init({ windowMs, limit }: Pick<Options, "windowMs"> & Partial<Pick<Options, "limit">>): void {
-    const settings = `${windowMs}/${typeof limit === "number" ? limit : "any"}/`;
-    if ((this.#settings ?? settings) !== settings)
-      this.#reject("two limiters use one store; create a store for each");
+    const settings = `${windowMs}/${typeof limit === "number" ? limit : "any"}`;
+    if ((this.#settings ?? settings) !== settings) {
+      this.#conflict = badParameter(
+        "KvorumRateLimitStore: two limiters use one store; create a store for each",
+      );
+      throw this.#conflict;
+    }
     this.#settings = settings;
     this.#windowMs = boundedTtl(windowMs);
-    const { prefix, client, urls, url, keyspace } = this.#connection.options;
-    if (prefix !== undefined && prefix !== null) return;
-    this.prefix = defaultPrefix + settings;
-    const owner = client ?? KvorumRateLimitStore;
-    const names = taken.get(owner) ?? new Set();
-    const name = JSON.stringify([urls ?? url, keyspace, settings]);
-    if (names.has(name))
-      this.#reject(
-        "two limiters with the same windowMs and limit would share their counts; give each store its own " +
-          "prefix, or the same prefix if they are one limiter",
-      );
-    taken.set(owner, names.add(name));
-  }
-
-  /** The library may only log an error of `init`, so each later call throws it too. */
-  #reject(problem: string): never {
-    this.#conflict = badParameter(`KvorumRateLimitStore: ${problem}`);
-    throw this.#conflict;
   }
 
   async get(key: string): Promise<ClientRateLimitInfo | undefined> {
@@ -77,7 +65,8 @@ export class KvorumRateLimitStore implements Store {
 
   /** The first hit starts a window, which ends when the key expires. */
   async increment(key: string): Promise<ClientRateLimitInfo> {
-    const { value, expires } = await this.#kv.increment(this.#name(key), 1, { ttl: this.#windowMs });
+    const count = () => this.#kv.increment(this.#name(key), 1, { ttl: this.#windowMs });
+    const { value, expires } = await this.#connection.outsideTransaction(count);
     return { totalHits: value, resetTime: expires };
   }
 
@@ -89,19 +78,19 @@ export class KvorumRateLimitStore implements Store {
     // no retries.
     const steps = [-1, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER].map((by) => op.increment(name, by));
     try {
-      await this.#kv.txn({ if: [when.exists(name)], then: steps });
+      await this.#connection.outsideTransaction(() => this.#kv.txn({ if: [when.exists(name)], then: steps }));
     } catch (error) {
       if (!KvorumError.is(error, "out_of_range")) throw error;
     }
   }
 
   async resetKey(key: string): Promise<void> {
-    await this.#kv.delete(this.#name(key));
+    await this.#connection.outsideTransaction(() => this.#kv.delete(this.#name(key)));
   }
 
   async resetAll(): Promise<void> {
     if (this.#conflict) throw this.#conflict;
-    await this.#kv.deleteRange(rangeToClear(this.prefix));
+    await this.#connection.outsideTransaction(() => this.#kv.deleteRange(rangeToClear(this.prefix)));
   }
 
   /** Requests without a key share one count, as in the library's own store. */
