@@ -3,20 +3,20 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { promisify } from "node:util";
-import express, { type Express } from "express";
+import express, { type Express, type Request } from "express";
 import { rateLimit } from "express-rate-limit";
-import type { SessionData } from "express-session";
+import type { SessionData, SessionOptions } from "express-session";
 import session from "express-session";
 import Keyv from "keyv";
 import Keyv5 from "keyv-5";
-import { Kvorum } from "kvorum";
+import { type Duration, Kvorum, KvorumError, op } from "kvorum";
 import { KvorumRateLimitStore } from "kvorum/express-rate-limit";
 import { KvorumSessionStore } from "kvorum/express-session";
 import { KeyvKvorum } from "kvorum/keyv";
 import { startTestCluster, type TestCluster } from "kvorum/testing";
 import kvorumDriver from "kvorum/unstorage";
 import { createStorage } from "unstorage";
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
 let cluster: TestCluster;
 let kv: Kvorum;
@@ -56,6 +56,145 @@ async function serve(app: Express): Promise<Ask> {
   };
 }
 
+function callsOf(store: KvorumSessionStore) {
+  return {
+    get: promisify(store.get.bind(store)),
+    set: promisify(store.set.bind(store)),
+    compareAndSet: promisify(store.compareAndSet.bind(store)),
+    touch: promisify(store.touch.bind(store)),
+    destroy: promisify(store.destroy.bind(store)),
+    all: promisify(store.all.bind(store)),
+    length: promisify(store.length.bind(store)),
+    clear: promisify(store.clear.bind(store)),
+  };
+}
+
+const keysUpTo = (count: number): string[] => Array.from({ length: count }, (_, i) => `k${i}`);
+
+it("R67: an adapter's writes are applied while a transaction's function runs", async () => {
+  const cache = new KeyvKvorum(kv);
+  const storage = createStorage({ driver: kvorumDriver(kv) });
+  const limits = new KvorumRateLimitStore({ client: kv, prefix: "limits/" });
+  const sessions = callsOf(new KvorumSessionStore(kv));
+  const data = { cookie: { originalMaxAge: null } };
+  await kv.transaction(async (tx) => {
+    await cache.set("a", "1");
+    await cache.setMany(keysUpTo(3).map((key) => ({ key, value: "1" })));
+    await cache.delete("k0");
+    await cache.deleteMany(["k1"]);
+    await cache.clear();
+    await storage.setItem("a", 1);
+    await storage.setItemRaw("b", Uint8Array.of(1));
+    await storage.setItems([{ key: "c", value: 1 }]);
+    await storage.removeItem("a");
+    await storage.clear();
+    for (const method of ["increment", "decrement", "resetKey", "resetAll"] as const)
+      await limits[method]("a");
+    for (const write of [sessions.set, sessions.set, sessions.touch]) await write("a", data);
+    await sessions.compareAndSet("a", "a", data);
+    await sessions.destroy("a");
+    await sessions.clear();
+    await cache.set("filled", "1");
+    await expect(kv.put("own", 1)).rejects.toMatchObject({ code: "bad_parameter" });
+    tx.put("order", 1);
+  });
+  expect(await keysThere()).toEqual(["keyv/filled", "order"]);
+});
+
+describe("bulk calls", () => {
+  interface Bulk {
+    setMany(items: { key: string; value: string }[]): Promise<unknown>;
+    getMany(keys: string[]): Promise<unknown[]>;
+    list(): Promise<unknown[]>;
+    clear(): Promise<unknown>;
+  }
+
+  function keyvBulk(cache: Keyv | Keyv5): Bulk {
+    const common = cache as Keyv;
+    common.on("error", (error) => expect.unreachable(String(error)));
+    return {
+      setMany: (items) => common.setMany(items.map((item, i) => ({ ...item, ttl: 600_000 + i }))),
+      getMany: (keys) => common.getMany(keys),
+      async list() {
+        const items: unknown[] = [];
+        for await (const item of common.iterator()) items.push(item);
+        return items;
+      },
+      clear: () => common.clear(),
+    };
+  }
+
+  const libraries: [string, (client: Kvorum) => Bulk][] = [
+    ["Keyv 6", (client) => keyvBulk(new Keyv(new KeyvKvorum(client)))],
+    ["Keyv 5", (client) => keyvBulk(new Keyv5(new KeyvKvorum(client)))],
+    [
+      "unstorage",
+      (client) => {
+        const storage = createStorage({ driver: kvorumDriver(client) });
+        return {
+          setMany: storage.setItems,
+          getMany: async (keys) => (await storage.getItems(keys)).map(({ value }) => value),
+          list: storage.getKeys,
+          clear: storage.clear,
+        };
+      },
+    ],
+  ];
+
+  it("the client's getMany reads more bytes than fit one response", async () => {
+    await using single = await startTestCluster({ nodes: 1, history: "off" });
+    const client = single.client();
+    const keys = keysUpTo(30);
+    // A control character takes six bytes of JSON.
+    const valueFor = (key: string): string => key.padEnd(100_000, "\u0001");
+    await client.putMany(keys.map((key) => [key, valueFor(key)]));
+    expect(
+      (await client.batch(keys.map((key) => op.get(key)))).some((result) => KvorumError.is(result)),
+    ).toBe(true);
+    const entries = await client.getMany(keys);
+    expect(keys.filter((key, i) => entries[i]?.value !== valueFor(key))).toEqual([]);
+  });
+
+  it.each(libraries)("%s writes, reads, lists and clears more bytes than fit one batch", async (_, open) => {
+    await using single = await startTestCluster({ nodes: 1, history: "off" });
+    const bulk = open(single.client());
+    const items = keysUpTo(45).map((key) => ({ key, value: key.padEnd(100_000, "x") }));
+    await bulk.setMany(items);
+    const values = await bulk.getMany(items.map(({ key }) => key));
+    expect(values.map((value, i) => value === items[i]?.value)).toEqual(items.map(() => true));
+    expect(await bulk.list()).toHaveLength(items.length);
+    await bulk.clear();
+    expect(await bulk.list()).toEqual([]);
+  });
+
+  it.each(libraries)("R122: %s applies racing writes of several batches in their order", async (_, open) => {
+    await using single = await startTestCluster({ nodes: 1, history: "off" });
+    const bulk = open(single.client());
+    const keys = keysUpTo(1_001);
+    await Promise.all([
+      bulk.setMany(keys.map((key) => ({ key, value: "first" }))),
+      bulk.setMany(keys.toReversed().map((key) => ({ key, value: "second" }))),
+    ]);
+    expect(new Set(await bulk.getMany(keys))).toEqual(new Set(["second"]));
+    expect(await bulk.list()).toHaveLength(keys.length);
+    await Promise.all([bulk.clear(), bulk.clear()]);
+    expect(await bulk.list()).toEqual([]);
+  });
+
+  it("R130: the writes through a view stay in its prefix", async () => {
+    const store = new KeyvKvorum(kv.at("tenant/") as Kvorum);
+    await store.setMany(["a", "b"].map((key) => ({ key, value: key })));
+    expect(await store.deleteMany(["a"])).toBe(true);
+    expect(await keysThere()).toEqual(["tenant/keyv/b"]);
+  });
+
+  it("a client's close waits for a bulk write", async () => {
+    const client = cluster.client();
+    const written = new KeyvKvorum(client).setMany([{ key: "a", value: "1" }]).then(() => "written");
+    expect(await Promise.race([written, client.close()])).toBe("written");
+  });
+});
+
 it("an adapter takes a client or addresses instead of options", async () => {
   await new KeyvKvorum(kv).set("a", "1");
   expect(await keysThere()).toEqual(["keyv/a"]);
@@ -74,7 +213,11 @@ describe("R66: arguments", () => {
   const creators = {
     KeyvKvorum: (argument: never) => new KeyvKvorum(argument),
     kvorumDriver: (argument: never) => kvorumDriver(argument),
-    KvorumRateLimitStore: (argument: never) => new KvorumRateLimitStore(argument),
+    KvorumRateLimitStore: (options: object | null) =>
+      new KvorumRateLimitStore({
+        prefix: "limits/",
+        ...(options?.constructor === Object ? options : { urls: options }),
+      } as never),
     KvorumSessionStore: (argument: never) => new KvorumSessionStore(argument),
   };
   const data = { cookie: { originalMaxAge: null } } as SessionData;
@@ -120,7 +263,7 @@ describe("R66: arguments", () => {
     const set = promisify(sessions.set.bind(sessions));
     await expect(set(1 as never, data)).rejects.toMatchObject(rejected("key"));
     await expect(set("a", undefined as never)).rejects.toMatchObject(rejected("cookie"));
-    const limits = new KvorumRateLimitStore(client);
+    const limits = new KvorumRateLimitStore({ client, prefix: "rate-limit/" });
     for (const key of [1, 2, undefined]) await limits.increment(key as never);
     await expect(limits.increment({ id: 1 } as never)).rejects.toMatchObject(rejected("key"));
     await expect(new KeyvKvorum(client).set({ id: 1 } as never, "")).rejects.toMatchObject(rejected("key"));
@@ -296,6 +439,48 @@ describe("unstorage", () => {
     expect(await keysThere()).toEqual([]);
   });
 
+  it("reports what has changed after the server has dropped the changes that a watch missed", async () => {
+    await using single = await startTestCluster({ nodes: 1, history: "off" });
+    const writer = single.client();
+    await writer.admin.changeSettings({ watch_keep_bytes: 65_536 });
+    const items = writer.at("unstorage/");
+    await items.putMany(["old", "same", "changed"].map((key) => [key, "1"]));
+    // While `link` is pending, the watcher receives nothing. It then loses its connection.
+    let link: Promise<void> | undefined;
+    const fetch: typeof single.fetch = async (url, init) => {
+      const response = await single.fetch(url, init);
+      const transform = async (
+        chunk: Uint8Array,
+        stream: TransformStreamDefaultController,
+      ): Promise<void> => {
+        if (link === undefined) return stream.enqueue(chunk);
+        await link;
+        stream.terminate();
+      };
+      return new Response(response.body?.pipeThrough(new TransformStream({ transform })), response);
+    };
+    await using client = new Kvorum({ urls: single.nodes.map(({ url }) => url), fetch });
+    const changes: string[] = [];
+    await createStorage({ driver: kvorumDriver(client) }).watch((event, key) =>
+      changes.push(`${event} ${key}`),
+    );
+    await items.put("seen", "1");
+    await expect.poll(() => changes).toEqual(["update seen"]);
+
+    const restored = Promise.withResolvers<void>();
+    link = restored.promise;
+    await items.deleteMany(["old", "seen"]);
+    await items.put("changed", "2");
+    for (let i = 0; i < 10; i++) await items.put("new", "x".repeat(100_000));
+    await single.advance("5s");
+    link = undefined;
+    restored.resolve();
+    const missed = ["remove old", "remove seen", "update changed", "update new"];
+    await expect.poll(() => changes.slice(1)).toEqual(missed);
+    await items.delete("same");
+    await expect.poll(() => changes.slice(1)).toEqual([...missed, "remove same"]);
+  });
+
   it("stores an item whose TTL is infinite or beyond the servers' limit", async () => {
     const storage = createStorage({ driver: kvorumDriver({ client: kv, ttl: 60 }) });
     await storage.setItem("a", 1, { ttl: Number.POSITIVE_INFINITY });
@@ -311,14 +496,14 @@ describe("unstorage", () => {
       expect(await storage.getItem("text")).toBe(value);
     }
     await storage.setItemRaw("raw", new DataView(Uint8Array.of(1, 0x80, 0xff).buffer, 1));
-    expect(await storage.getItem("raw")).toEqual(Uint8Array.of(0x80, 0xff));
+    expect(await storage.getItem("raw")).toEqual(Buffer.of(0x80, 0xff));
   });
 
-  it("stores bytes unchanged", async () => {
+  it("stores bytes unchanged, and returns a Buffer", async () => {
     const storage = createStorage({ driver: kvorumDriver({ client: kv, ttl: 60 }) });
     const raw = Uint8Array.of(0, 255, 10);
     await storage.setItemRaw("icon", raw);
-    expect(await storage.getItemRaw("icon")).toEqual(raw);
+    expect(await storage.getItemRaw("icon")).toStrictEqual(Buffer.from(raw));
     await storage.setItems([{ key: "a", value: 1 }]);
     await cluster.advance("61s");
     expect(await keysThere()).toEqual([]);
@@ -329,7 +514,8 @@ describe("express-rate-limit", () => {
   const limited = (): Promise<Ask> => {
     const app = express();
     const kv = cluster.client();
-    app.use(rateLimit({ windowMs: 60_000, limit: 2, store: new KvorumRateLimitStore({ client: kv }) }));
+    const store = new KvorumRateLimitStore({ client: kv, prefix: "rate-limit/api/" });
+    app.use(rateLimit({ windowMs: 60_000, limit: 2, store }));
     app.get("/", (_, answer) => void answer.send("welcome"));
     return serve(app);
   };
@@ -345,35 +531,42 @@ describe("express-rate-limit", () => {
     expect((await one("/")).status).toBe(200);
   });
 
-  it("R66: page views do not count as logins", async () => {
-    const app = express();
-    const limiter = (limit: number) => rateLimit({ limit, store: new KvorumRateLimitStore(kv) });
-    app.get("/", limiter(100), (_, response) => void response.end());
-    app.get("/login", limiter(1), (_, response) => void response.end());
-    const get = await serve(app);
-    const statuses: number[] = [];
-    for (const path of ["/", "/", "/login", "/login", "/"]) statuses.push((await get(path)).status);
-    expect(statuses).toEqual([200, 200, 200, 429, 200]);
+  it("admits no more racing requests than the limit", async () => {
+    const servers = [await limited(), await limited()];
+    const responses = await Promise.all([...servers, ...servers, ...servers].map((get) => get("/")));
+    expect(responses.map(({ status }) => status).sort()).toEqual([200, 200, 429, 429, 429, 429]);
   });
 
-  it("R66: limiters that nothing tells apart share their counts only under an explicit prefix", async () => {
-    const client = cluster.client();
-    const settings = { windowMs: 60_000, limit: 5 };
-    const [first, second] = [new KvorumRateLimitStore(client), new KvorumRateLimitStore(client)];
-    first.init(settings);
-    expect(() => second.init(settings)).toThrow("its own prefix");
-    await expect(second.increment("::1")).rejects.toThrow("its own prefix");
-    expect(() => first.init({ ...settings, limit: 6 })).toThrow("a store for each");
-    for (const totalHits of [1, 2]) {
-      const store = new KvorumRateLimitStore({ client, prefix: "login/" });
-      store.init(settings);
-      expect(await store.increment("::1")).toMatchObject({ totalHits });
-    }
-    expect(await keysThere()).toEqual(["login/::1"]);
+  it("R66: limiters share their counts exactly if they have one prefix, also in an app that is built twice", async () => {
+    const build = (): Promise<Ask> => {
+      const app = express();
+      for (const name of ["search", "login"]) {
+        const store = new KvorumRateLimitStore({ client: kv.keyspace("default"), prefix: `${name}/` });
+        app.get(`/${name}`, rateLimit({ limit: 1, store }), (_, response) => void response.end());
+      }
+      return serve(app);
+    };
+    const statuses: number[] = [];
+    for (const get of [await build(), await build()])
+      for (const path of ["/search", "/login"]) statuses.push((await get(path)).status);
+    expect(statuses).toEqual([200, 200, 429, 429]);
+  });
+
+  it("R66: a store needs a prefix", () => {
+    const cases = [undefined, kv, "http://kvorum.test", { client: kv }, { client: kv, prefix: null }];
+    for (const argument of cases)
+      expect(() => new KvorumRateLimitStore(argument as never)).toThrow("options.prefix is required");
+  });
+
+  it("R66: one store does not serve limiters with different settings", async () => {
+    const store = new KvorumRateLimitStore({ client: kv, prefix: "login/" });
+    for (const _ of ["built", "twice"]) store.init({ windowMs: 60_000, limit: 5 });
+    expect(() => store.init({ windowMs: 60_000, limit: 6 })).toThrow("a store for each");
+    await expect(store.increment("::1")).rejects.toThrow("a store for each");
   });
 
   it("never counts below zero, however many hits are taken back at once", async () => {
-    const store = new KvorumRateLimitStore({ client: kv });
+    const store = new KvorumRateLimitStore({ client: kv, prefix: "limits/" });
     await store.increment("::1");
     const { resetTime } = await store.increment("::1");
     await Promise.all(Array.from({ length: 5 }, () => store.decrement("::1")));
@@ -382,7 +575,7 @@ describe("express-rate-limit", () => {
   });
 
   it("takes back nothing from a window that is over", async () => {
-    const store = new KvorumRateLimitStore({ client: kv });
+    const store = new KvorumRateLimitStore({ client: kv, prefix: "limits/" });
     await store.decrement("::1");
     expect(await store.get("::1")).toBeUndefined();
     await store.increment("::1");
@@ -432,6 +625,160 @@ describe("express-session", () => {
     expect(await keysThere()).toEqual([]);
   });
 
+  /** Sets `Date` to the cluster's time, after that has advanced by `duration`. */
+  async function followClusterTime(duration: Duration = "1ms"): Promise<void> {
+    onTestFinished(() => void vi.useRealTimers());
+    await cluster.advance(duration);
+    const { expires } = await kv.increment("clock", 1, { ttl: 60_000 });
+    await kv.delete("clock");
+    vi.setSystemTime(Number(expires) - 60_000);
+  }
+
+  type Step = (request: Request) => unknown;
+  const calling =
+    (method: "save" | "reload" | "regenerate" | "destroy"): Step =>
+    (request) =>
+      promisify(request.session[method].bind(request.session))();
+  const setting =
+    (fields: object): Step =>
+    (request) =>
+      Object.assign(request.session, fields);
+  const login = setting({ user: "ada" });
+
+  /** Starts a server. Each request runs the given steps, and responds with the user of its session. */
+  async function sessionServer(options: Partial<SessionOptions> = {}) {
+    const defaults = { secret: "s", resave: false, saveUninitialized: false, cookie: { maxAge: 3_600_000 } };
+    const app = express();
+    app.use(session({ ...defaults, store: new KvorumSessionStore(cluster.client()), ...options }));
+    const scripts: Step[][] = [];
+    app.get("/:script", async (request, response) => {
+      for (const step of scripts[Number(request.params.script)] ?? []) await step(request);
+      response.end((request.session as { user?: string } | undefined)?.user ?? "anonymous");
+    });
+    const get = await serve(app);
+    return async (cookie: string | undefined, ...steps: Step[]) => {
+      const { text, headers } = await get(`/${scripts.push(steps) - 1}`, cookie);
+      return { user: text, cookie: headers.get("set-cookie")?.split(";")[0] };
+    };
+  }
+
+  const change = setting({ seen: true });
+  it.each<[string, Partial<SessionOptions>, Step[], Step[]]>([
+    ["changes it", {}, [], [change]],
+    ["saves it", {}, [], [calling("save")]],
+    ["has reloaded it", {}, [calling("reload")], [change]],
+    ["has saved it before", {}, [change, calling("save")], [setting({ more: true })]],
+    ["only touches it", {}, [], []],
+    ["saves every session", { resave: true }, [], []],
+  ])(
+    "a logout or regenerate ends a session although a slow request %s",
+    async (_, options, before, after) => {
+      const [one, other] = [await sessionServer(options), await sessionServer(options)];
+      for (const end of [calling("destroy"), calling("regenerate")]) {
+        const { cookie } = await one(undefined, login);
+        await one(cookie, ...before, () => other(cookie, end), ...after);
+        expect((await other(cookie)).user).toBe("anonymous");
+      }
+    },
+  );
+
+  it("stores a regenerated session, also under the same id", async () => {
+    for (const options of [{}, { genid: () => "fixed" }]) {
+      const request = await sessionServer(options);
+      const first = await request(undefined, change);
+      const { cookie = first.cookie } = await request(first.cookie, calling("regenerate"), login);
+      expect((await request(cookie)).user).toBe("ada");
+    }
+  });
+
+  it("stores a session that the application has built with createSession", async () => {
+    const request = await sessionServer();
+    const build: Step = (own) => own.sessionStore.createSession(own, { cookie: { originalMaxAge: null } });
+    const { cookie } = await request(undefined, build, login);
+    expect((await request(cookie)).user).toBe("ada");
+  });
+
+  it("a rolling session outlives its first expiry, and is saved", async () => {
+    const request = await sessionServer({ rolling: true });
+    await followClusterTime();
+    const { cookie } = await request(undefined, login);
+    async function stayActive(): Promise<void> {
+      for (const _ of [1, 2]) {
+        await followClusterTime("40m");
+        await request(cookie);
+      }
+    }
+    await stayActive();
+    let minutesLeft = 0;
+    const measure: Step = ({ session: { cookie } }) => {
+      minutesLeft = Math.round(Number(cookie.maxAge) / 60_000);
+    };
+    await request(cookie, measure, calling("save"));
+    expect([minutesLeft, (await request(cookie)).user]).toEqual([60, "ada"]);
+
+    // The cookie of a request that lasts longer than `maxAge` is outdated when that request saves or ends.
+    await request(cookie, stayActive, calling("save"));
+    await request(cookie, ({ res }) => res?.flushHeaders(), stayActive);
+    expect((await request(cookie)).user).toBe("ada");
+    await followClusterTime("61m");
+    expect((await request(cookie)).user).toBe("anonymous");
+  });
+
+  it("a session that 0.11.0 has stored and touched keeps its TTL, and is not restored", async () => {
+    await followClusterTime();
+    const cookie = {
+      originalMaxAge: 3_600_000,
+      expires: "2026-01-01T00:00:00.000Z",
+      httpOnly: true,
+      path: "/",
+    };
+    await kv.put("sessions/1", { cookie, user: "ada" }, { ttl: "30m" });
+    const store = callsOf(new KvorumSessionStore(kv));
+    const loaded = [await store.get("1"), (await store.all())?.["1"]] as SessionData[];
+    for (const data of loaded) await store.set("1", data);
+    await followClusterTime("29m");
+    expect(await store.get("1")).toMatchObject({ user: "ada" });
+    await followClusterTime("2m");
+    for (const data of loaded) await store.set("1", Object.assign(data, { cookie: {} }));
+    expect(await keysThere()).toEqual([]);
+    await store.set("copy", loaded[0]!);
+    expect(await keysThere()).toEqual(["sessions/copy"]);
+  });
+
+  it("a cookie that is set to expire ends its session", async () => {
+    const request = await sessionServer();
+    const { cookie } = await request(undefined, login);
+    await request(cookie, ({ session }) => Object.assign(session.cookie, { expires: new Date(0) }));
+    expect(await keysThere()).toEqual([]);
+  });
+
+  it("R122: the saves of one session of 100 kB are applied in their order", async () => {
+    const store = callsOf(new KvorumSessionStore(cluster.client({ timeout: "1m" })));
+    const data = { cookie: { originalMaxAge: null }, cart: "x".repeat(100_000), saves: 0 };
+    await store.set("1", data);
+    const heal = cluster.network({ drop: 0.3 });
+    await Promise.all(keysUpTo(10).map((_, i) => store.set("1", Object.assign(data, { saves: i + 1 }))));
+    heal();
+    expect(await store.all()).toMatchObject({ 1: { saves: 10 } });
+  });
+
+  it("compareAndSet replaces only an existing session of the expected generation", async () => {
+    const store = callsOf(new KvorumSessionStore(kv));
+    const of = (generation: string) => ({
+      cookie: { originalMaxAge: null },
+      __fastifySessionMetadata: { generation },
+    });
+    const gone = { code: "ENOENT" };
+    await expect(store.compareAndSet("1", "1", of("1"))).rejects.toMatchObject(gone);
+    await store.set("1", { cookie: { originalMaxAge: null } });
+    await store.compareAndSet("1", "1", of("2"));
+    await expect(store.compareAndSet("1", "1", of("1"))).rejects.toMatchObject(gone);
+    await store.compareAndSet("1", "2", of("3"));
+    const expired = { cookie: { originalMaxAge: null, expires: new Date(0) } };
+    await expect(store.compareAndSet("1", "2", expired)).rejects.toMatchObject(gone);
+    expect(await store.get("1")).toEqual(of("3"));
+  });
+
   const dayMs = 86_400_000;
   it.each([
     { name: "15 minutes", cookie: { maxAge: 900_000 }, ttlMs: 900_000 },
@@ -439,6 +786,7 @@ describe("express-session", () => {
     { name: "100 years", cookie: { maxAge: 36_500 * dayMs }, ttlMs: 3_650 * dayMs },
     { name: "the browser's lifetime", cookie: { expires: false }, ttlMs: dayMs },
   ])("a cookie of $name decides the TTL, also of a session that was read back", async ({ cookie, ttlMs }) => {
+    await followClusterTime();
     const store = new KvorumSessionStore({ client: kv });
     const data = { cookie: Object.assign(new session.Cookie(), cookie) };
     /** In minutes, measured against a key that is written at the same time by the cluster's clock. */
