@@ -57,23 +57,27 @@ it.each<[string, number, Behaviour[], object?]>([
 
 const tooLarge = { error: { code: "request_too_large", status: 413 } };
 
-/** The value of a key is the key. A response has room for `fitting` values, and takes the last ones. */
-function openReader(fitting: number) {
+/** The value of a key is the key, padded to `length`. A response has room for `fitting` values, the last ones. */
+function openReader(fitting: number, length = 0) {
   const f = new ClientFixture({ urls: "http://lb", leaderRouting: false });
   const keysOf = (body: string): string[] =>
     JSON.parse(body).ops.map(({ get }: { get: { key: string } }) => get.key);
   f.answer = ({ body }) => {
-    const found = keysOf(body).map((value) => ({ value, revision: 1, content_type: "text/plain" }));
+    const found = keysOf(body).map((key) => ({
+      value: key.padEnd(length),
+      revision: 1,
+      content_type: "text/plain",
+    }));
     return results(...found.map((item, i) => (i < found.length - fitting ? tooLarge : item)));
   };
   return { f, sizes: () => f.received.map(({ body }) => keysOf(body).length) };
 }
 
-it("getMany reads the values that did not fit a response again, in smaller batches", async () => {
-  const { f, sizes } = openReader(300);
+it("getMany reads the values that did not fit a response again", async () => {
+  const { f, sizes } = openReader(900);
   const keys = Array.from({ length: 1_300 }, (_, i) => `${i}`);
   expect(await f.settle(f.kv.getMany(keys))).toMatchObject(keys.map((key) => ({ key, value: key })));
-  expect(sizes()).toEqual([1_000, 300, 600, 300, 100]);
+  expect(sizes()).toEqual([128, 1_000, 272]);
 });
 
 it("getMany fails if no value fits a response", async () => {
@@ -86,4 +90,10 @@ it("getMany divides long keys by their bytes", async () => {
   const { f, sizes } = openReader(1_000);
   await f.settle(f.kv.getMany(Array.from({ length: 100 }, (_, i) => `${i}`.padEnd(4_096, "k"))));
   expect(sizes()).toEqual([64, 36]);
+});
+
+it("getMany sizes each batch by the values of the previous one", async () => {
+  const { f, sizes } = openReader(1_000, 16_384);
+  await f.settle(f.kv.getMany(Array.from({ length: 400 }, (_, i) => `${i}`)));
+  expect(sizes()).toEqual([128, 256, 16]);
 });

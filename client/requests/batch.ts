@@ -13,6 +13,10 @@ import { jsonOf, replyOf } from "./transport/http.ts";
 export const operationsMax = 1_000;
 /** Even as UTF-8, a batch of this length stays below the 1 MiB that proxies accept by default. */
 export const batchLengthMax: number = 256 * 1024;
+/** The number of keys in the first batch of `getMany`. At 100 kB each, their values fit one response. */
+const firstGetsMax = 128;
+/** The length of the values for which `getMany` sizes each later batch. */
+const valuesLengthTarget = 4 * 1024 * 1024;
 
 /** The result or error of each operation. A failed operation does not affect the others. */
 export type BatchResults<Ops extends readonly Operation<unknown>[]> = {
@@ -46,9 +50,8 @@ export async function runBatch<const Ops extends readonly Operation<unknown>[]>(
 }
 
 /**
- * Reads any number of keys in batches. The sizes of the values are not known in advance, and the server
- * rejects each get whose value does not fit the response. Those keys are read again. The next batch has only
- * as many keys as have fitted, because the server also reads the values that it rejects.
+ * Reads any number of keys in batches. The sizes of the values are not known in advance, so those of each
+ * response size the next batch. The server rejects a get whose value does not fit, and it is sent again.
  * @param keys - `own` is the key without the prefix, as its entry has it; `whole` includes the prefix
  */
 export async function getMany<T>(
@@ -59,22 +62,27 @@ export async function getMany<T>(
 ): Promise<(Entry<T> | null)[]> {
   const entries: (Entry<T> | null)[] = keys.map(() => null);
   const unread = keys.map(({ own, whole }, index) => ({ ...getOperation(own, decoding, whole), index }));
-  let countMax = operationsMax;
+  let countMax = firstGetsMax;
   while (unread.length > 0) {
-    const gets = unread.splice(0, countThatFits(unread.slice(0, countMax)));
-    const results = await runBatch(space, gets, options);
-    const rejected = gets.filter((_, i) => KvorumError.is(results[i], "request_too_large"));
-    const fitted = gets.length - rejected.length;
-    if (fitted === 0) throw results[0];
-    for (const [i, { index }] of gets.entries()) {
-      const result = results[i] ?? null;
-      if (!(result instanceof KvorumError)) entries[index] = result;
-      else if (result.code !== "request_too_large") throw result;
-    }
-    unread.unshift(...rejected);
-    countMax = rejected.length > 0 ? fitted : Math.min(2 * countMax, operationsMax);
+    const operations = unread.splice(0, countThatFits(unread.slice(0, countMax)));
+    const body = JSON.stringify({ ops: await bodiesOf(operations) });
+    const items = await sendBatch(space, { operations, body }, options);
+    const fitted = items.filter(({ error }) => error?.code !== "request_too_large");
+    const reads = operations.map(async (get, i) => {
+      const item = items[i] as OperationResult;
+      if (item.error === undefined || isCondition(item.error.code)) entries[get.index] = await get.read(item);
+      else if (item.error.code === "request_too_large" && fitted.length > 0) unread.push(get);
+      else throw errorOfProblem(item.error);
+    });
+    await Promise.all(reads);
+    const meanLength = fitted.reduce((sum, item) => sum + lengthOf(item), 0) / fitted.length;
+    countMax = Math.min(Math.ceil(valuesLengthTarget / meanLength), operationsMax);
   }
   return entries;
+}
+
+function lengthOf({ value }: OperationResult): number {
+  return (typeof value === "object" && value !== null ? value.base64 : `${value}`).length;
 }
 
 /** The number of leading gets whose keys fit one request, and at least 1. */
