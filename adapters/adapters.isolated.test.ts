@@ -537,7 +537,7 @@ describe("express-rate-limit", () => {
     expect(responses.map(({ status }) => status).sort()).toEqual([200, 200, 429, 429, 429, 429]);
   });
 
-  it("R66: limiters share their counts exactly if they have one prefix, also in an app that is built twice", async () => {
+  it("R66: only limiters with one prefix share their counts, in an app that is built twice", async () => {
     const build = (): Promise<Ask> => {
       const app = express();
       for (const name of ["search", "login"]) {

@@ -57,7 +57,7 @@ it.each<[string, number, Behaviour[], object?]>([
 
 const tooLarge = { error: { code: "request_too_large", status: 413 } };
 
-/** The value of a key is the key, padded to `length`. A response has room for `fitting` values, the last ones. */
+/** Each value is its key, padded to `length`. A response has room only for the last `fitting` values. */
 function openReader(fitting: number, length = 0) {
   const f = new ClientFixture({ urls: "http://lb", leaderRouting: false });
   const keysOf = (body: string): string[] =>
