@@ -3,6 +3,7 @@
  * point loads the whole client, except undici. The command therefore takes some public names from here too.
  * @module
  */
+export { type AdapterAccess, adapterAccess } from "./adapter-access.ts";
 export {
   type Check,
   fields,
@@ -14,9 +15,8 @@ export {
   once,
   type Table,
   type Warn,
-  warnings,
 } from "./arguments/check.ts";
-export { badParameter, KvorumError, throwAfterPart } from "./base/errors.ts";
+export { badParameter, KvorumError } from "./base/errors.ts";
 export { clientOver, lockWithGrace } from "./kvorum.ts";
 export {
   checkIds,

@@ -1,6 +1,6 @@
 import { type Admin, adminOf } from "./admin/admin.ts";
 import { keyspaceMethod } from "./arguments/arguments.ts";
-import { addChecks, warnings } from "./arguments/check.ts";
+import { addChecks } from "./arguments/check.ts";
 import { handlesOf } from "./base/handles.ts";
 import type { Key, Lock, LockOptions, Value } from "./base/types.ts";
 import { type Addresses, callerFor, type KvorumOptions, optionsOf } from "./client-options.ts";
@@ -45,7 +45,6 @@ export class Kvorum extends View<Value> {
     const space = spaceOf(caller, keyspace);
     super(space, anyValue);
     this.#space = space;
-    Object.defineProperty(this, warnings, { value: caller.seams.warn });
   }
 
   /** The admin API: nodes, shards, keyspaces and cluster settings. */

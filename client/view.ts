@@ -32,6 +32,7 @@ import {
   type WithoutResults,
 } from "./transactions/txn.ts";
 import { type Undone, type UndoOptions, undo } from "./keys/undo.ts";
+import { adapterAccess, adapterAccessOf } from "./adapter-access.ts";
 import { grantLease } from "./locks/lease.ts";
 import { acquireLock } from "./locks/lock.ts";
 import { runCallback } from "./transactions/callback/run.ts";
@@ -60,6 +61,11 @@ export class View<T = Value> extends TypedKeys<T> {
     addSpans(View.prototype, (view) => view.#space, "method", ["lock", "undo"]);
     for (const methods of [viewMethods, queueMethods, { throwing: { collection: collectionSignature } }])
       addChecks(View.prototype, "", (view) => view.#space.caller, methods);
+    Object.defineProperty(View.prototype, adapterAccess, {
+      get(this: View) {
+        return adapterAccessOf(this.#space);
+      },
+    });
   }
 
   constructor(space: Space, codec: Codec<T>) {

@@ -140,7 +140,7 @@ const real: readonly RegExp[] = [
   /^storage\/(disk\/|assembly\/data-directory\.ts$)/,
   /^storage\/(assembly\/salvage|offline\/(journal-rows|locks|read-file|shadow)|testing\/stopped-files)\.ts$/,
   /^storage\/(journal\/node-files|testing\/flip-bit)\.ts$/,
-  /^adapters\/(unstorage|express-session|opentelemetry)\.ts$/,
+  /^adapters\/(unstorage(-watch)?|express-session|opentelemetry)\.ts$/,
   /^client\/(base\/sharing|requests\/transport\/(defaults|environment|dispatch|idle-connections|watch-channel|platform)|testing\/fixture)\.ts$/,
   /^sim\/(main|cli)[^/]*\.ts$/,
   /^sim\/(kit\/real-world|focused\/lua-code)\.ts$/,

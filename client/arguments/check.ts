@@ -27,9 +27,6 @@ export type Table<T> = { readonly [Name in keyof T]-?: Check };
 /** The checks of a method's parameters, in their order. */
 export type Signature = Readonly<Record<string, Check>>;
 
-/** The property that holds a client's `Warn`, for the adapters. All copies of this module share it. */
-export const warnings: unique symbol = Symbol.for("kvorum.warn");
-
 /** Bounds the memory of a program whose mistakes have generated names. */
 const warningsMax = 100;
 const reported = new WeakMap<Warn, Set<string>>();

@@ -490,7 +490,7 @@ export interface Keys<T> {
    */
   get(key: Key, options?: Read): Promise<Entry<T> | null>;
   /**
-   * Reads several keys in as few requests as possible. The result is not a snapshot: each key is read
+   * Reads any number of keys, in batches. The result is not a snapshot: each key is read
    * independently. An absent or skipped entry is null.
    */
   getMany<const K extends readonly Key[]>(

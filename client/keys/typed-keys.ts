@@ -225,7 +225,7 @@ export class TypedKeys<T> implements Keys<T> {
       keys: deletes.map(([, operation]) => operation),
       send: (own) => writeMany(this.#space, "deleteMany", new Map(deletes), own),
     });
-    return { deleted: results.filter(({ deleted }) => deleted).length };
+    return { deleted: [...results.values()].filter(({ deleted }) => deleted).length };
   }
 
   async increment(key: Key, by = 1, options: Write = {}): Promise<Counted> {

@@ -30,6 +30,7 @@ const resultInterfaces = [
   "kvorum Admin",
   "kvorum ScrubAdmin",
   "kvorum ClientAdmin",
+  "kvorum/express-session KvorumSessionStore",
   "kvorum/keyv KeyvKvorum",
 ];
 
