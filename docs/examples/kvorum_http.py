@@ -33,7 +33,7 @@ class KvorumError(Exception):
 
 
 class Kvorum:
-    """Stores JSON values under text keys. Threads can share one instance."""
+    """Writes JSON values under text keys, and reads any value. Threads can share one instance."""
 
     def __init__(self, urls, token=None):
         self.urls = urls
@@ -41,17 +41,18 @@ class Kvorum:
         self.headers = {"Authorization": f"Bearer {token}"} if token else {}
 
     def call(self, method, path, body=None, headers=None, seconds=CALL_SECONDS):
-        """Returns the JSON body and the headers of the response."""
-        headers = {"Content-Type": "application/json", **(headers or {})}
+        """Returns the decoded body and the headers of the response."""
+        headers = {name.title(): value for name, value in (headers or {}).items()}
+        headers.setdefault("Content-Type", "application/json")
         if method != "GET":
-            headers["Idempotency-Key"] = str(uuid.uuid4())  # The same for every attempt.
+            headers.setdefault("Idempotency-Key", str(uuid.uuid4()))  # The same for every attempt.
         deadline = time.monotonic() + seconds
         while True:
             node = self.current
             timeout = max(0.1, min(ATTEMPT_SECONDS, seconds / 3, deadline - time.monotonic()))
             try:
                 with self.open(node, method, path, body, headers, timeout) as response:
-                    return json.load(response), response.headers
+                    return decode(response.read(), response.headers), response.headers
             except (KvorumError, *NETWORK_ERRORS) as error:
                 self.fail_over(node, error, deadline)
 
@@ -169,6 +170,17 @@ class Kvorum:
                 self.call("DELETE", path_of(key), None, ours, ttl)
 
 
+def decode(body, headers):
+    """Returns JSON as its value, UTF-8 text as a string, and anything else as bytes."""
+    content_type = headers.get("Content-Type", "").partition(";")[0].strip().lower()
+    if content_type.endswith(("/json", "+json")):
+        return json.loads(body)
+    if content_type.startswith("text/"):
+        with contextlib.suppress(UnicodeDecodeError):
+            return body.decode()
+    return body
+
+
 def path_of(key, **query):
     return "/v1/kv?" + encode({"key": key, **query})
 
@@ -219,7 +231,7 @@ def main(rounds=20):
     with ThreadPoolExecutor(3) as pool:
         list(pool.map(run_round, range(1, rounds)))
     watcher.join()
-    print({name: kv.get(demo + name)[0] for name in ("visits", "stock", "ada", "bob", "reports")})
+    print({name: int(kv.get(demo + name)[0]) for name in ("visits", "stock", "ada", "bob", "reports")})
 
 
 if __name__ == "__main__":

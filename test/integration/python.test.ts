@@ -46,6 +46,21 @@ print(kv.get(key)[0])`;
     expect(result).toEqual({ code: 0, out: "False True\nTrue False\nnext\n", err: "" });
   });
 
+  it("a caller's idempotency key is kept, and a value is decoded by its content type", async () => {
+    const script = `
+import os, kvorum_http
+kv = kvorum_http.Kvorum([os.environ["KVORUM_URL"]])
+for name in ("Idempotency-Key", "idempotency-key"):
+    kv.call("POST", kvorum_http.path_of("sum", increment=5), headers={name: "order-1"})
+print(repr(kv.get("sum")[0]))
+for body, kind in [("pro", "text/plain"), ("123", "text/plain; charset=utf-8"), ("", "text/plain"),
+                   ("123", "application/json"), ("[1]", "application/ld+json"), ("123", "image/png")]:
+    kv.call("PUT", kvorum_http.path_of("typed"), body, {"content-type": kind})
+    print(repr(kv.get("typed")[0]))`;
+    const result = await python(["-c", script], [cluster.member("n1").client.url]);
+    expect(result).toEqual({ code: 0, out: "'5'\n'pro'\n'123'\n''\n123\n[1]\nb'123'\n", err: "" });
+  });
+
   it("every round counts once and is watched, through a kill -9 that loses a response", async () => {
     const victim = cluster.member("n1");
     const others = cluster.clients.slice(1).map(({ url }) => url);
