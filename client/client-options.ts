@@ -1,5 +1,14 @@
 import { callback, duration, flag, isFunction, name, value as unchecked } from "./arguments/arguments.ts";
-import { type Fields, fields, is, isObject, nullable, once, type Table } from "./arguments/check.ts";
+import {
+  type Fields,
+  fields,
+  is,
+  isObject,
+  nullable,
+  once,
+  rejectUndefined,
+  type Table,
+} from "./arguments/check.ts";
 import { msOf } from "./arguments/duration.ts";
 import { badAddress, badParameter } from "./base/errors.ts";
 import type { Fetch, Seams } from "./base/seams.ts";
@@ -15,6 +24,7 @@ import {
 } from "./requests/transport/defaults.ts";
 import { readVariable } from "./requests/transport/environment.ts";
 import type { HttpFetch } from "./requests/transport/http.ts";
+import { outsideTransaction } from "./transactions/outside-writes.ts";
 
 const timeoutMsDefault = 10_000;
 
@@ -23,19 +33,25 @@ type Address = string | { readonly href: string };
 /** One or more addresses, each a URL or `host:port`. A string may hold several, separated by commas. */
 export type Addresses = Address | readonly Address[];
 
-/** Options of `new Kvorum`. */
+/**
+ * Options of `new Kvorum`. The addresses, the keyspace and the token have their defaults only if they are left
+ * out: `undefined` is rejected, because it usually comes from a failed lookup.
+ */
 export interface KvorumOptions {
   /**
    * Addresses of any nodes or routers of one cluster, as an array or separated by commas. Default:
    * `KVORUM_URL`, then the page's origin in a browser, then `http://127.0.0.1:7401`.
    */
-  readonly urls?: Addresses | undefined;
+  readonly urls?: Addresses;
   /** Another name for `urls`. */
-  readonly url?: Addresses | undefined;
+  readonly url?: Addresses;
   /** The keyspace of the client's keys, which must exist. Default: `default`. */
-  readonly keyspace?: string | undefined;
-  /** The bearer token, or a function that is called for it before each request. Default: `KVORUM_TOKEN`. */
-  readonly token?: string | (() => string | Promise<string>) | undefined;
+  readonly keyspace?: string;
+  /**
+   * The bearer token, or a function that is called for it before each request. An empty string sends none.
+   * Default: `KVORUM_TOKEN`.
+   */
+  readonly token?: string | (() => string | Promise<string>);
   /** The default time limit for a call, including retries. Default: 10 s. */
   readonly timeout?: Duration | undefined;
   /** If false, each call makes one attempt at one address. Default: true. */
@@ -103,23 +119,36 @@ const table: Table<KvorumOptions> = {
   }),
 };
 
-const checkOptions = fields(table);
+const checkOptions = fields(table, (known, given, own) => {
+  if ("url" in known && "urls" in known) throw badParameter(`${own} needs url or urls, not both`);
+  rejectUndefined(given, own, {
+    token: 'use KVORUM_TOKEN; "" sends no token',
+    keyspace: "use the default keyspace",
+  });
+  if (!("url" in known || "urls" in known))
+    rejectUndefined(given, own, { url: "use KVORUM_URL", urls: "use KVORUM_URL" });
+});
 
 /**
  * @param surplus - a second argument of the constructor, as other clients take their options after the
  *   address
  * @throws KvorumError `bad_parameter`
  */
-export function optionsOf(argument: Addresses | KvorumOptions, surplus: unknown): KvorumOptions {
+export function optionsOf(argument: Addresses | KvorumOptions | undefined, surplus: unknown): KvorumOptions {
   // Anything but an options object is an address, so that a wrong type fails and does not select the default
   // address.
   const given: Fields = isObject(argument) && !("href" in argument) ? argument : { urls: argument };
   const custom = (given["seams"] as Partial<Seams> | undefined)?.warn;
-  const warn = once(typeof custom === "function" ? custom : defaultWarn);
+  const warn = asOwnCallback(once(typeof custom === "function" ? custom : defaultWarn));
   if (isObject(surplus) && Object.values(surplus).some((field) => field !== undefined))
     throw badParameter("Kvorum: there is no second argument; pass one object, as in { urls, token }");
   const options = checkOptions(given, "Kvorum: options", warn) as KvorumOptions;
   return { ...options, seams: { ...options.seams, warn } };
+}
+
+/** Whichever call happens to need such a callback, its writes are no part of that call's transaction (R67). */
+function asOwnCallback<Args extends unknown[], R>(run: (...args: Args) => R): (...args: Args) => R {
+  return (...args) => outsideTransaction(() => run(...args));
 }
 
 /** Returns the transport of a client that has no option `fetch`. */
@@ -143,11 +172,11 @@ export function callerFor({
   const { batching = true } = options;
   return new Caller({
     urls: addressesOf(urls),
-    token: typeof token === "function" ? token : () => token,
+    token: typeof token === "function" ? asOwnCallback(token) : () => token || undefined,
     timeoutMs: options.timeout === undefined ? timeoutMsDefault : msOf(options.timeout),
     retry: options.retry ?? true,
     seams,
-    fetch: custom === undefined ? builtInTransport(batching, seams.nowMs) : overFetch(custom),
+    fetch: custom === undefined ? builtInTransport(batching, seams.nowMs) : overFetch(asOwnCallback(custom)),
     batching,
     leaderRouting: options.leaderRouting ?? true,
     discovery: options.discovery ?? false,

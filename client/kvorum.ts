@@ -32,12 +32,16 @@ export class Kvorum extends View<Value> {
     addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller, { throwing: keyspaceMethod });
   }
 
+  /** Creates a client with the default options. */
+  constructor();
   /**
    * @param options - the options, or just the addresses
    * @throws KvorumError `bad_parameter`; for an invalid address or an empty list, it is also a `TypeError`
    */
-  constructor(options?: Addresses | KvorumOptions);
-  constructor(options: Addresses | KvorumOptions = {}, surplus?: unknown) {
+  constructor(options: Addresses | KvorumOptions);
+  constructor(...args: [options?: Addresses | KvorumOptions, surplus?: unknown]) {
+    // Only a missing argument selects the defaults. An undefined one is rejected (R66).
+    const [options, surplus] = args.length === 0 ? [{}] : args;
     const shared = callers.get(options as object);
     const all = shared ? (options as KvorumOptions) : optionsOf(options, surplus);
     const { keyspace = "default" } = all;
@@ -83,7 +87,7 @@ export class Kvorum extends View<Value> {
  * retry policy and TLS files.
  */
 export function clientOver(caller: Caller, keyspace: string | undefined): Kvorum {
-  const options = optionsOf({ keyspace }, undefined);
+  const options = optionsOf(keyspace === undefined ? {} : { keyspace }, undefined);
   callers.set(options, caller);
   return new Kvorum(options);
 }

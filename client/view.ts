@@ -4,10 +4,12 @@ import type {
   Call,
   Key,
   Keys,
+  Labelled,
   Lease,
   LeaseOptions,
   Lock,
   LockOptions,
+  Purge,
   Range,
   Read,
   Value,
@@ -17,6 +19,7 @@ import { handlesOf } from "./base/handles.ts";
 import { viewMethods } from "./arguments/arguments.ts";
 import { addChecks } from "./arguments/check.ts";
 import { anyValue, bytes, type Codec } from "./values/codec.ts";
+import { checkUntyped } from "./values/own-keys.ts";
 import { KeyPrefix } from "./values/ranges.ts";
 import { prefixed } from "./requests/prefixed.ts";
 import { addSpans, type Space, spaceOf } from "./requests/space.ts";
@@ -31,8 +34,10 @@ import {
   type TransactionResult,
   type WithoutResults,
 } from "./transactions/txn.ts";
-import { type Undone, type UndoOptions, undo } from "./keys/undo.ts";
 import { adapterAccess, adapterAccessOf } from "./adapter-access.ts";
+import type { Undone, UndoOptions } from "./keys/undo.ts";
+import type { Deleted } from "./keys/range-delete.ts";
+import { checkClosed, deleteInView, undoInView } from "./keys/view-ranges.ts";
 import { grantLease } from "./locks/lease.ts";
 import { acquireLock } from "./locks/lock.ts";
 import { runCallback } from "./transactions/callback/run.ts";
@@ -50,12 +55,15 @@ import type { AnyIndexes, Collection, CollectionOptions } from "./collections/ty
 /**
  * The keys under one prefix, with a codec for their values: `kv.at("t/a/")`. Besides the methods of
  * {@link Keys}, a view has transactions, locks, queues, collections, snapshots and undo. All of them take and
- * return keys without the prefix, and read or write no key outside it.
+ * return keys without the prefix, and read or write no key outside it. A view with a codec rejects `lock`,
+ * `queue` and `collection`, whose keys would lie among its values.
  */
 export class View<T = Value> extends TypedKeys<T> {
   /** Its scope is the view's prefix (R130). */
   readonly #space: Space;
   readonly #codec: Codec<T>;
+  /** `at("")` has returned this view. */
+  readonly #hasEmptyPrefix: boolean;
 
   static {
     addSpans(View.prototype, (view) => view.#space, "method", ["lock", "undo"]);
@@ -68,10 +76,11 @@ export class View<T = Value> extends TypedKeys<T> {
     });
   }
 
-  constructor(space: Space, codec: Codec<T>) {
+  constructor(space: Space, codec: Codec<T>, hasEmptyPrefix = false) {
     super({ ...space, scope: "" }, space.scope, codec);
     this.#space = space;
     this.#codec = codec;
+    this.#hasEmptyPrefix = hasEmptyPrefix;
   }
 
   /** Returns the view of the keys that start with `prefix`, with the same codec. */
@@ -79,7 +88,7 @@ export class View<T = Value> extends TypedKeys<T> {
   /** Returns a view whose values `codec` encodes and decodes: `kv.at("users/", json(User))`. */
   override at<U>(prefix: string, codec: Codec<U>): View<U>;
   override at(prefix: string, codec: Codec<T> = this.#codec): View<T> {
-    return new View({ ...this.#space, scope: this.#space.scope + prefix }, codec);
+    return new View({ ...this.#space, scope: this.#space.scope + prefix }, codec, prefix === "");
   }
 
   /**
@@ -91,6 +100,7 @@ export class View<T = Value> extends TypedKeys<T> {
     options?: CollectionOptions<R, I>,
   ): Collection<R, I>;
   collection(name: string, options?: object): Collection<Value> {
+    checkUntyped("collection", this.#codec);
     // The check has converted `indexes` to a map.
     const { caller, keyspace, scope } = this.#space;
     return openCollection({
@@ -163,7 +173,7 @@ export class View<T = Value> extends TypedKeys<T> {
   /**
    * Runs `callback` as one serializable transaction over the view's keys, and returns its result. Its writes
    * are applied together when it returns, and not at all if it throws. If another write has changed what it
-   * read, it runs again, so it must have no other effects, and its writes through the client throw. The
+   * read, it runs again, so it must have no other effects, and its writes through any client throw. The
    * timeout and the signal cover all runs, and end the call even if the callback hangs.
    * @throws KvorumError `contention` if every run conflicted; `bad_parameter` if the callback returned before
    * its reads; or what the callback throws
@@ -176,6 +186,13 @@ export class View<T = Value> extends TypedKeys<T> {
     return runCallback({ space, keysOf, snapshot }, this.#codec, callback, options);
   }
 
+  /** Like `Keys.deleteRange`. It keeps a collection that has the same prefix as the view, as a tuple can. */
+  override async deleteRange(range: Range, options: Call & Purge & Labelled = {}): Promise<Deleted> {
+    if (this.#hasEmptyPrefix) checkClosed("deleteRange", range);
+    const { keyspace, scope } = this.#space;
+    return await deleteInView(this.#space, this.#keysOf(keyspace, scope, bytes), range, options);
+  }
+
   /**
    * Reverts the selected changes of a range, and keeps every later write. The keyspace needs key history. A
    * key that cannot be reverted is skipped, so check `skipped`. The timeout applies to each page.
@@ -183,8 +200,10 @@ export class View<T = Value> extends TypedKeys<T> {
    * `action`. After an error with the outcome `unknown`, some keys may be reverted, and a repeated call with
    * the `until` in its message reverts the others.
    */
-  undo(range: Range, options: UndoOptions): Promise<Undone> {
-    return undo(this.#space, range, options);
+  async undo(range: Range, options: UndoOptions): Promise<Undone> {
+    if (this.#hasEmptyPrefix) checkClosed("undo", range);
+    const { keyspace, scope } = this.#space;
+    return await undoInView(this.#space, this.#keysOf(keyspace, scope, bytes), range, options);
   }
 
   /**
@@ -195,6 +214,7 @@ export class View<T = Value> extends TypedKeys<T> {
   /** Returns the queue of this name, whose jobs `codec` encodes and decodes. */
   queue<J>(name: string, codec: Codec<J>, options?: QueueOptions): Queue<J>;
   queue(name: string, codec: Codec<Value> = anyValue, options?: QueueOptions): Queue<Value> {
+    checkUntyped("queue", this.#codec);
     const store = new QueueStore(this.#space, name, codec, inView(this.#space.scope, options));
     return new JobQueue(wholeKeysOf(this.#space), store);
   }
@@ -223,8 +243,9 @@ export class View<T = Value> extends TypedKeys<T> {
    * is not fair: when it is released, any waiter may get it.
    * @throws KvorumError `conflict` if the lock is still held after `wait`
    */
-  lock(key: Key, options: LockOptions): Promise<Lock> {
-    return lockIn(this.#space, key, options, 0);
+  async lock(key: Key, options: LockOptions): Promise<Lock> {
+    checkUntyped("lock", this.#codec);
+    return await lockIn(this.#space, key, options, 0);
   }
 
   /** The keys of a keyspace under `prefix`. */

@@ -1,6 +1,14 @@
 import type { ApiType, SchemaName } from "#proto";
 import { callOptions, flag, nameOrId } from "../arguments/arguments.ts";
-import { addChecks, type Check, isObject, mismatch, optional, type Signature } from "../arguments/check.ts";
+import {
+  addChecks,
+  type Check,
+  isObject,
+  mismatch,
+  optional,
+  rejectUndefined,
+  type Signature,
+} from "../arguments/check.ts";
 import { KvorumError, timeoutError } from "../base/errors.ts";
 import type { Call } from "../base/types.ts";
 import { pause } from "../base/within.ts";
@@ -286,11 +294,16 @@ const pollIntervalMs = 500;
 /** These requests are conditional or can be repeated, and the server rejects an idempotency key for them. */
 const repeatablePath = /^\/v1\/admin\/(standby|promote|floor)/;
 
+const grantDefaults = { prefix: "grant all keys", keyspace: "name no keyspace" };
+
 /** The server checks the names and values of fields. This rejects what would not reach it as it was given. */
 function fieldsOf(hasBody: boolean): Check {
   return optional((given, name, warn) => {
     if (!isObject(given)) return mismatch(name, "an object", given);
     const fields = { ...given };
+    // JSON omits an undefined field, and a grant without that field covers more.
+    for (const [i, grant] of [fields["grants"]].flat().entries())
+      if (isObject(grant)) rejectUndefined(grant, `${name}.grants[${i}]`, grantDefaults);
     for (const [field, value] of Object.entries(fields)) {
       const own = `${name}.${field}`;
       if (value === undefined) {

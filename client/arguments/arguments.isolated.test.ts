@@ -37,6 +37,7 @@ describe("R66: an argument that could do harm is rejected by name, and nothing i
     ["range.start", { start: undefined, end: "b" }],
     ["range.end", { prefix: "log/", end: undefined }],
     ["range.end", { prefix: "log/", end: "" }],
+    ["range.start", { prefix: "log/", start: "" }],
     ["range.all", { all: false }],
     ["range.all", { all: undefined }],
     ["{ all: true }", {}],
@@ -113,6 +114,22 @@ describe("R66: an argument that could do harm is rejected by name, and nothing i
     ["keyspace", (kv) => kv.admin.removeKeyspace(absent)],
     ["fields", (kv) => kv.admin.rebalance(any(true))],
     ["options.dry_run", (kv) => kv.admin.rebalance({}, any({ dry_run: true }))],
+    ["options.token is undefined", () => new Kvorum({ url: "n1", token: absent })],
+    ["options.keyspace is undefined", () => new Kvorum({ url: "n1", keyspace: absent })],
+    ["options.url is undefined", () => new Kvorum({ url: absent })],
+    ["options.urls is undefined", () => new Kvorum({ urls: absent, token: "a" })],
+    ["options.urls is undefined", () => new Kvorum(absent)],
+    ["url or urls, not both", () => new Kvorum({ url: "n1", urls: "n2" })],
+    ["options.prefix is undefined", (kv) => kv.queue("q", undefined, { prefix: absent })],
+    ["options.by is undefined", (kv) => kv.undo({ all: true }, { action: "a", by: absent })],
+    [
+      "grants[0].prefix is undefined",
+      (kv) => kv.admin.createToken({ name: "a", grants: [{ role: "write", prefix: absent }] }),
+    ],
+    [
+      "grants[0].keyspace is undefined",
+      (kv) => kv.admin.changeToken("a", { grants: [{ role: "admin", keyspace: absent }] }),
+    ],
     ["options.keySpace", () => new Kvorum(any({ keySpace: "a" }))],
     ["options.endpoints", () => new Kvorum(any({ endpoints: ["n1:7401"] }))],
     ["second argument", () => Reflect.construct(Kvorum, ["n1:7401", { token: "a" }])],
@@ -199,6 +216,14 @@ describe("a harmless or documented argument keeps working", () => {
   ])("without a warning (%#)", async (use, request) => {
     const { fixture, error } = await run(use);
     expect([error, fixture.trail, fixture.warnings]).toEqual([undefined, [`n1 ${request}`], []]);
+  });
+
+  it("an empty token sends none, whatever the variable holds", async () => {
+    vi.stubEnv("KVORUM_TOKEN", "secret");
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const { kv, received } = new ClientFixture({ token: "" });
+    await kv.put("k", 1);
+    expect(received[0]?.headers.get("authorization")).toBeNull();
   });
 
   it("the default warning goes to the process once, for any number of clients", () => {

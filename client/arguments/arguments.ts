@@ -32,6 +32,7 @@ import {
   nullable,
   optional,
   rangeFields,
+  rejectUndefined,
   type Table,
   type Warn,
 } from "./check.ts";
@@ -169,8 +170,9 @@ const exactRange = rangeFields(selectors, ({ all, ...bounds }, given, own, warn)
     throw badParameter(`${own}.end is empty; leave it out to go up to the last key`);
   if (all || "key" in bounds) return;
   const remedy = "to select every key, pass { all: true }";
-  if (isEmpty(bounds["prefix"])) throw badParameter(`${own}.prefix is empty; leave it out, or, ${remedy}`);
-  if (Object.values(bounds).every(isEmpty)) throw badParameter(`${own} has no bound; ${remedy}`);
+  const empty = Object.keys(bounds).find((field) => isEmpty(bounds[field]));
+  if (empty !== undefined) throw badParameter(`${own}.${empty} is empty; leave it out, or, ${remedy}`);
+  if (Object.keys(bounds).length === 0) throw badParameter(`${own} has no bound; ${remedy}`);
 });
 
 const rangeList = listOf(range);
@@ -324,6 +326,7 @@ const entry: Check = (given, own, warn) =>
   Array.isArray(given) ? [key(given[0], `${own}[0]`, warn), given[1]] : mismatch(own, "[key, value]", given);
 
 const at = { prefix: string, codec };
+const deleteRange = { range: exactRange, options: optional(fields({ ...call, purge: flag })) };
 
 /** The methods of `Keys`. */
 export const keysMethods: Methods = {
@@ -345,10 +348,7 @@ export const keysMethods: Methods = {
     touch: { key, ttl: duration, options: writing({ ...call, ...conditional }) },
     update: { key, change: callback, options: writing({ ...call, ...lifetime }) },
     live: { range: ranges, options: reading({ ...call, onInvalid, consistent: flag }) },
-    deleteRange: {
-      range: exactRange,
-      options: optional(fields({ ...call, purge: flag })),
-    },
+    deleteRange,
   },
 };
 
@@ -411,9 +411,7 @@ export const dryRun: Check = is("a boolean", (given) => typeof given === "boolea
 
 /** An undefined filter is rejected, because it would revert more. */
 const undoOptions = fields({ ...callOfMany, ...undoFilters, dryRun }, (known, given, own) => {
-  const missing = Object.keys(undoFilters).find((field) => field in given && !(field in known));
-  if (missing !== undefined)
-    throw badParameter(`${own}.${missing} is undefined; leave it out to select more`);
+  for (const filter in undoFilters) rejectUndefined(given, own, { [filter]: "select more" });
   if (!("since" in known || "action" in known)) throw badParameter(`${own} needs since or action`);
 });
 
@@ -427,6 +425,7 @@ export const viewMethods: Methods = {
     batch: { operations, options: writing(read) },
     txn: { transaction, options: writing({ ...call, results: flag }) },
     transaction: { callback, options: callOptions },
+    deleteRange,
     undo: { range: exactRange, options: undoOptions },
     snapshot: {
       options: reading({

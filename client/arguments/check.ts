@@ -140,6 +140,21 @@ export function rangeFields(table: Readonly<Record<string, Check>>, rule: Rule):
   });
 }
 
+/**
+ * Rejects the fields that are present but undefined, where their default would select other data or another
+ * authority than the caller meant (R66).
+ * @param defaults - what leaving out each field does
+ */
+export function rejectUndefined(
+  given: object,
+  name: string,
+  defaults: Readonly<Record<string, string>>,
+): void {
+  for (const [field, effect] of Object.entries(defaults))
+    if (field in given && (given as Fields)[field] === undefined)
+      throw badParameter(`${name}.${field} is undefined; give it a value, or leave it out to ${effect}`);
+}
+
 function rejectUnknown(table: object, name: string, field: string): never {
   const known = Object.keys(table).join(", ");
   throw badParameter(

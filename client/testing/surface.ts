@@ -132,7 +132,7 @@ const snapshotKeys = {
   scan: { range, options: scanning },
 };
 const adding = { delay: ttl, attempts: integer, id: string, idTtl: ttl, priority: integer };
-const queue = { name: prefix, codec, options: { partitions: integer, prefix: string, cron: call.trace } };
+const queue = { name: prefix, codec, options: { partitions: integer, prefix, cron: call.trace } };
 const txQueueMethods = { add: { value, options: adding }, cancel: { id: prefix } };
 const queueMethods = {
   add: { value, options: { ...call, ...adding } },
@@ -294,9 +294,9 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
       {
         Kvorum: {
           options: {
-            urls: new Slot("string", "http://n1"),
-            keyspace: new Slot("name", "n"),
-            token: new Slot("function", () => ""),
+            urls: required("string", "http://n1"),
+            keyspace: name,
+            token: required("function", () => ""),
             timeout: ttl,
             fetch: new Slot("function", () => {}),
             seams: { nowMs: new Slot("function", () => 0), warn: new Slot("function", () => {}) },

@@ -15,15 +15,19 @@ export function boundsOf(range: Range, whole: (key: Key) => Key = (key) => key):
   const given: { readonly [Name in "key" | "prefix" | "start" | "end"]?: Key } = range;
   const bytesOf = (key: Key = ""): Uint8Array => toBytes(whole(key));
   const prefix = bytesOf(given.prefix);
-  const bounds = { start: prefix, end: prefixEnd(prefix) };
-  const narrow = (start: Uint8Array, end?: Uint8Array): void => {
-    if (compare(start, bounds.start) > 0) bounds.start = start;
-    if (end && (bounds.end.length === 0 || compare(end, bounds.end) < 0)) bounds.end = end;
-  };
-  narrow(bytesOf(given.start), given.end?.length ? bytesOf(given.end) : undefined);
-  if (given.key !== undefined) narrow(bytesOf(given.key), Uint8Array.of(...bytesOf(given.key), 0));
+  const end = given.end?.length ? bytesOf(given.end) : new Uint8Array();
+  let bounds = intersection({ start: prefix, end: prefixEnd(prefix) }, { start: bytesOf(given.start), end });
+  if (given.key !== undefined) {
+    const key = bytesOf(given.key);
+    bounds = intersection(bounds, { start: key, end: Uint8Array.of(...key, 0) });
+  }
   // An empty intersection stays inside the prefix, to which the token may be restricted.
   return given.prefix?.length && isEmpty(bounds) ? { start: prefix, end: prefix } : bounds;
+}
+
+export function intersection(a: Bounds, b: Bounds): Bounds {
+  const endsSooner = b.end.length > 0 && (a.end.length === 0 || compare(b.end, a.end) < 0);
+  return { start: compare(b.start, a.start) > 0 ? b.start : a.start, end: endsSooner ? b.end : a.end };
 }
 
 export function isEmpty({ start, end }: Bounds): boolean {

@@ -48,7 +48,7 @@ it.each(["", "v/"].flatMap((view) => cases.map(([range, selected]) => ({ view, r
   "R66: $range in the view $view",
   async ({ view, range, selected }) => {
     await fill(view);
-    const own = kv.at(view);
+    const own = view === "" ? kv : kv.at(view);
     expect(await keysIn(own.scan(range))).toEqual(selected);
     expect(await keysIn(own.scan(range, { reverse: true }))).toEqual(selected.toReversed());
     expect(await kv.transaction((tx) => keysIn(tx.at(view).scan(range)))).toEqual(selected);

@@ -8,7 +8,7 @@ it("R22: overlapping attempts apply each write once", async () => {
   await using cluster = await startTestCluster({ nodes: 3, shards: 3 });
   let attempts = 0;
   const token = (): string => `attempt-${++attempts}`;
-  const kv = cluster.client({ urls: cluster.nodes[0]?.url, timeout: "6s", token });
+  const kv = cluster.client({ urls: cluster.nodes[0]!.url, timeout: "6s", token });
   const keys = ["a", "b", "c", "d"];
   for (const key of keys) await kv.put(key, "0");
   for (const node of cluster.nodes.slice(1)) await node.pause("4500ms");

@@ -74,7 +74,8 @@ export class Cluster implements TestCluster {
   }
 
   client(options: Omit<KvorumOptions, "fetch" | "seams"> = {}): Kvorum {
-    return new Kvorum({ urls: this.nodes.map(({ url }) => url), ...options, ...this.clientSeams() });
+    const allNodes = "url" in options ? {} : { urls: this.nodes.map(({ url }) => url) };
+    return new Kvorum({ ...allNodes, ...options, ...this.clientSeams() });
   }
 
   /** The network, clock and randomness of a new client. */

@@ -64,8 +64,8 @@ export class Api {
 
   constructor(token: string | undefined) {
     const url = new URL(".", location.href).href.replace(/\/$/, "");
-    this.kv = new Kvorum({ url, token, batching: false });
-    this.poll = new Kvorum({ url, token, retry: false, timeout: pollTimeoutMs }).admin;
+    this.kv = new Kvorum({ url, token: token ?? "", batching: false });
+    this.poll = new Kvorum({ url, token: token ?? "", retry: false, timeout: pollTimeoutMs }).admin;
     this.#options = {
       urls: [url],
       token: () => token,

@@ -10,6 +10,7 @@ import {
   is,
   mismatch,
   optional,
+  rejectUndefined,
   type Signature,
   type Table,
 } from "../../arguments/check.ts";
@@ -52,6 +53,10 @@ const queueOptions: Table<QueueOptions> = {
   cron: a.callback,
 };
 
+const checkQueueOptions = fields(queueOptions, (_, given, own) =>
+  rejectUndefined(given, own, { prefix: "open the queue that has no prefix" }),
+);
+
 /**
  * The options of a queue that is opened through a view.
  * @throws KvorumError `bad_parameter` if the prefix is too long
@@ -64,7 +69,7 @@ export function inView(viewPrefix: string, given: QueueOptions = {}): QueueOptio
 
 /** The method that both `View` and `Tx` have. */
 export const queueMethods: { readonly throwing: Record<string, Signature> } = {
-  throwing: { queue: { name: shortText, codec: a.codec, options: options(queueOptions) } },
+  throwing: { queue: { name: shortText, codec: a.codec, options: optional(checkQueueOptions) } },
 };
 
 export const span: Check = (given, own, warn) =>

@@ -15,7 +15,7 @@ export interface QueueOptions {
    */
   readonly partitions?: number | undefined;
   /** Precedes the queue's keys: `kv.queue(name, codec, { prefix })` is `kv.at(prefix).queue(name, codec)`. */
-  readonly prefix?: string | undefined;
+  readonly prefix?: string;
   /** Evaluates cron expressions. Both the process that declares such a schedule and the workers need it. */
   readonly cron?: CronFunction | undefined;
 }

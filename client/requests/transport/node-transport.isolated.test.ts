@@ -15,7 +15,6 @@ import {
 } from "undici";
 import { afterEach, expect, it, onTestFinished, vi } from "vitest";
 import { Kvorum } from "../../node.ts";
-import { ClientFixture } from "../../testing/fixture.ts";
 
 afterEach(() => vi.unstubAllGlobals());
 
@@ -176,7 +175,10 @@ it.each([
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv("KVORUM_URL", "named").stubEnv("KVORUM_TOKEN", "secret");
   vi.stubGlobal("Deno", { permissions: { querySync: () => ({ state }) } });
-  const { kv, received } = new ClientFixture({ urls: undefined });
-  await kv.put("key", 1);
-  expect([received[0]?.server, received[0]?.headers.get("authorization")]).toEqual([server, authorization]);
+  const received: Request[] = [];
+  const fetch = async (url: string, init: RequestInit): Promise<Response> =>
+    Response.json({ revision: received.push(new Request(url, init)) });
+  await new Kvorum({ fetch }).put("key", 1);
+  const sent = received.map(({ url, headers }) => [new URL(url).hostname, headers.get("authorization")]);
+  expect(sent).toEqual([[server, authorization]]);
 });
