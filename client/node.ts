@@ -5,8 +5,12 @@
  */
 import { setBuiltInTransport } from "./client-options.ts";
 import { nodeTransport } from "./requests/transport/node-transport.ts";
+import { setRunContext } from "./transactions/outside-writes.ts";
+import { runContext } from "./transactions/run-context.ts";
 
 setBuiltInTransport(nodeTransport);
+// The build makes both module forms of this file import the CommonJS form of the context (ADR 133).
+setRunContext(runContext);
 
 // biome-ignore lint/performance/noReExportAll: both entry points must have the same names
 export * from "./mod.ts";

@@ -23,7 +23,7 @@ import {
   type Tracer,
   type Tx,
   type Value,
-} from "#client";
+, outsideTransaction } from "#client";
 import { ServedCluster } from "#node/served-cluster";
 import { SlowLog } from "#router/http";
 import { silentLogger } from "#runtime";
@@ -233,7 +233,10 @@ describe("in a test cluster", () => {
     let runs = 0;
     await client().transaction(async (tx) => {
       await tx.get("private");
-      await inSpan("app", async () => runs++ === 0 && rival.put("private", "rival"));
+      await inSpan(
+        "app",
+        async () => runs++ === 0 && outsideTransaction(() => rival.put("private", "rival")),
+      );
       tx.put("private", "secret");
     });
     expect(outline()).toMatch(/^transaction default\(get default, app, txn default, .*app, txn default\)$/);

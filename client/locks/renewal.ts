@@ -3,6 +3,7 @@ import { badParameter, KvorumError } from "../base/errors.ts";
 import type { Seams } from "../base/seams.ts";
 import type { Call, Duration } from "../base/types.ts";
 import { sleep } from "../base/within.ts";
+import { outsideTransaction } from "../transactions/outside-writes.ts";
 
 /**
  * A TTL expires by the leader's clock. The next leader's can be this far ahead: each is within 500 ms of a
@@ -35,7 +36,7 @@ export class Renewal {
     renew: (call: Call) => Promise<unknown>,
   ) {
     this.#seams = seams;
-    this.#keep(ttlMs, startMs, renew).catch((reason: unknown) => this.#control.abort(reason));
+    this.#keep(ttlMs, startMs, renew).catch((reason: unknown) => this.#lose(reason));
   }
 
   /** Also reads the clock, because timers are late after the process was blocked. */
@@ -46,7 +47,12 @@ export class Renewal {
   }
 
   stop(why: string): void {
-    if (!this.#control.signal.aborted) this.#control.abort(conflict(why));
+    if (!this.#control.signal.aborted) this.#lose(conflict(why));
+  }
+
+  /** The listeners of `lost` are no part of a transaction that has acquired or released the lock (R67). */
+  #lose(reason: unknown): void {
+    outsideTransaction(() => this.#control.abort(reason));
   }
 
   async #keep(ttlMs: number, startMs: number, renew: (call: Call) => Promise<unknown>): Promise<never> {

@@ -6,6 +6,7 @@ import { handlesOf } from "../base/handles.ts";
 import type { Entry, Keys, Live, LiveOptions, LiveStatus, OnInvalid, Range } from "../base/types.ts";
 import { timedOut, within } from "../base/within.ts";
 import type { Caller } from "../requests/caller.ts";
+import { outsideTransaction } from "../transactions/outside-writes.ts";
 import type { KeyWatch } from "./watch.ts";
 
 /** The watch must be established within this share of the timeout. The rest is left for loading the keys. */
@@ -116,7 +117,7 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   }
 
   close(reason?: unknown): void {
-    this.#control.abort(reason);
+    outsideTransaction(() => this.#control.abort(reason));
     this.#setStatus("closed");
   }
 
@@ -219,6 +220,6 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
       this.#warn?.(`live: a listener could not read the map: ${error}`, true);
     };
     // Any other error is an unhandled rejection. The map and the other listeners continue.
-    for (const listener of listeners) void (async () => listener(...args))().catch(report);
+    for (const listener of listeners) void outsideTransaction(async () => listener(...args)).catch(report);
   }
 }

@@ -19,6 +19,7 @@ import { errorOfProblem, type Problem } from "../requests/failure.ts";
 import type { ScannedItem } from "../requests/scan.ts";
 import type { Space } from "../requests/space.ts";
 import type { HttpResponse } from "../requests/transport/http.ts";
+import { outsideTransaction } from "../transactions/outside-writes.ts";
 import { fromJson, type JsonBytes, textOf, toBytes } from "../values/bytes.ts";
 import { bareEntry } from "../values/entry.ts";
 
@@ -146,7 +147,8 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
     }
     let entry: Entry<T> | null;
     try {
-      entry = await this.#reading.entry(line);
+      // This may call `onInvalid`.
+      entry = await outsideTransaction(() => this.#reading.entry(line));
     } catch (error) {
       if (this.onRejected === undefined) throw error;
       entry = this.onRejected(bareEntry(this.#reading.key(line.key), line), error);
@@ -167,7 +169,7 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
         ...(end !== undefined && { end: textOf(fromJson(end)) }),
       }),
     );
-    if (onBehind) onBehind(ranges);
+    if (onBehind) outsideTransaction(() => onBehind(ranges));
     else if (shards)
       this.#space.caller.seams.warn?.(`watch: changes are delayed in unavailable shards: ${shards}`, true);
   }

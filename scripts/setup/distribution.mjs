@@ -51,6 +51,7 @@ write("dist/storage/rocks/thread-script.js", await threadModule("dist/storage/ro
 
 const modules = reachedFrom([...entriesOf(manifest), launcher, ...programs]);
 const bundles = [await bundleServer(), await bundleTesting(), ...(await assembleLua())];
+shareRunContext();
 const commonJs = assembleClient();
 const testingTypes = reachedFrom(["dist/sim/kit/mod.d.ts"], (file) => !file.startsWith("dist/sim/"));
 for (const file of testingTypes) commonJs.push(completeCommonJs(file));
@@ -88,6 +89,12 @@ async function assembleLua() {
   return [thread, luaLicences, engine];
 }
 
+/** Lets a transaction of one module form recognise a write through a client of the other (ADR 133). */
+function shareRunContext() {
+  const [entry, context] = ["dist/client/node.js", "transactions/run-context.js"];
+  write(entry, read(entry).replace(`"./${context}"`, `"../cjs/client/${context}"`));
+}
+
 /**
  * Completes the CommonJS form of the client and the adapters, and copies both forms into `kvorum-client`.
  * @returns {string[]} the files of the CommonJS form
@@ -99,7 +106,7 @@ function assembleClient() {
   write("dist/cjs/package.json", `${nearest.replaceAll("./dist/", "./")}\n`);
   const files = ["dist/cjs/package.json"];
   rmSync(`${clientPackage}/dist`, { recursive: true, force: true });
-  for (const file of reachedFrom(entriesOf(clientManifest))) {
+  for (const file of reachedFrom(entriesOf(clientManifest), (path) => path.startsWith("dist/cjs/"))) {
     if (file.endsWith(".d.ts")) write(file, structural(read(file)));
     write(`${clientPackage}/${file}`, withoutAliases(file, read(file)));
     files.push(completeCommonJs(file));

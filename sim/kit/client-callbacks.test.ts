@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { counter, Kvorum, op, outsideTransaction, type Tx, when } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
+import { asRival } from "./rival.ts";
 import type { Cluster } from "./test-cluster.ts";
 
 let cluster: TestCluster;
@@ -13,7 +14,7 @@ let rival: Kvorum;
 beforeAll(async () => {
   cluster = await startTestCluster({ nodes: 1, shards: 4, seed: 2 });
   kv = cluster.client();
-  rival = cluster.client();
+  rival = asRival(cluster.client());
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 beforeEach(() => kv.deleteRange({ all: true }));

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, expectTypeOf, it } f
 import * as z from "zod";
 import { bytes, type Entry, json, Kvorum, type Tx, tuple, type Value } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
+import { asRival } from "./rival.ts";
 import type { Cluster } from "./test-cluster.ts";
 
 const User = z.object({ email: z.string().optional(), age: z.number(), city: z.string().optional() });
@@ -30,7 +31,7 @@ let users: ReturnType<typeof usersOf>;
 beforeAll(async () => {
   cluster = await startTestCluster({ nodes: 1, shards: 2, seed: 1 });
   kv = cluster.client();
-  rival = cluster.client();
+  rival = asRival(cluster.client());
   users = usersOf(kv);
 });
 afterAll(() => cluster[Symbol.asyncDispose]());

@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { counter, Kvorum, op, type Tracer, type Tx } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
+import { asRival } from "./rival.ts";
 
 const accounts = Array.from({ length: 100 }, (_, i) => `${100 + i}`);
 const opening = 10;
@@ -29,7 +30,7 @@ beforeAll(async () => {
   kv = cluster.client({ tracer: notingSnapshots });
   // The latency limits the writers to a few dozen transfers a second.
   cluster.network({ delay: 4 });
-  rival = cluster.client();
+  rival = asRival(cluster.client());
   await kv.batch(accounts.map((name) => op.put(`bank/${name}`, `${opening}`)));
 });
 afterAll(() => cluster[Symbol.asyncDispose]());

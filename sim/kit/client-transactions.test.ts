@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 import { counter, inKeyspace, type Kvorum, op, type Tx, when } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
+import { asRival } from "./rival.ts";
 
 let cluster: TestCluster;
 let kv: Kvorum;
@@ -12,7 +13,7 @@ let rival: Kvorum;
 beforeAll(async () => {
   cluster = await startTestCluster({ nodes: 1, shards: 4, seed: 1 });
   kv = cluster.client();
-  rival = cluster.client();
+  rival = asRival(cluster.client());
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 beforeEach(() => kv.deleteRange({ all: true }));

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { counter, type Kvorum, type Lease, type Lock } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
+import { asRival } from "./rival.ts";
 
 let cluster: TestCluster;
 let kv: Kvorum;
@@ -46,7 +47,8 @@ describe("in a transaction", () => {
     await kv.transaction(async (tx) => {
       tx.put("b", "2");
       const entries = await tx.at("", counter).getMany(["a", "b", "c", "bad"], { onInvalid: "skip" });
-      if (seen.push(entries.map((entry) => entry?.value)) === 1) await cluster.client().put("c", "3");
+      if (seen.push(entries.map((entry) => entry?.value)) === 1)
+        await asRival(cluster.client()).put("c", "3");
     });
     expect(seen).toEqual([
       [1, 2, undefined, undefined],
@@ -117,7 +119,7 @@ describe("in a transaction", () => {
         { idempotencyKey },
       );
     // An ordinary conflict still repeats the run.
-    await write(() => runs === 1 && cluster.client().put("read", 1), name.replaceAll(" ", "-"));
+    await write(() => runs === 1 && asRival(cluster.client()).put("read", 1), name.replaceAll(" ", "-"));
     expect(await kv.transaction((tx) => tx.guard(held))).toBeUndefined();
     await expect(write(() => held[Symbol.asyncDispose]())).rejects.toMatchObject({
       code,

@@ -5,6 +5,7 @@ import * as z from "zod";
 import { json, Kvorum } from "#client";
 import { startTestCluster } from "./mod.ts";
 import { empty, fail, QueueFixture } from "./queue-fixture.ts";
+import { asRival } from "./rival.ts";
 
 const cluster = await startTestCluster({ nodes: 1, shards: 2 });
 const { kv, spawn, killAll, take } = new QueueFixture(cluster);
@@ -106,7 +107,7 @@ it("in(tx) has the queue's keyspace, codec and options, and a rerun adds its job
   let runs = 0;
   await kv.transaction(async (tx) => {
     await tx.get("cause");
-    if (++runs === 1) await cluster.client().put("cause", 1);
+    if (++runs === 1) await asRival(cluster.client()).put("cause", 1);
     for (let i = 1; i <= 20; i++) queue.in(tx).add(i, i % 2 ? { id: `${i}` } : {});
   });
   expect([runs, await queue.counts()]).toEqual([2, { ...empty, waiting: 20 }]);

@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { counter, Kvorum, type Tx } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
+import { asRival } from "./rival.ts";
 
 let cluster: TestCluster;
 
@@ -145,7 +146,7 @@ it("a client reserves only against others, and commits although a proxy rejects 
   let runs = 0;
   await kv.transaction(async (tx) => {
     await add(tx, "old");
-    if (++runs < 3) await cluster.client().increment("old");
+    if (++runs < 3) await asRival(cluster.client()).increment("old");
   });
   expect([await numberAt("old"), named.length]).toEqual([8, 2]);
 });

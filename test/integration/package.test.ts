@@ -466,6 +466,22 @@ describe("the client and the adapters", () => {
   });
 
   it.each(["kvorum", "kvorum-client"])(
+    "R67: the two forms of %s see each other's transactions",
+    async (name) => {
+      const code = `(async () => {
+      const forms = [require("${name}"), await import("${name}")];
+      const fetch = async () => Response.json({ revision: 1 });
+      for (const [own, other] of [forms, forms.toReversed()]) {
+        const [kv, second] = [new own.Kvorum({ fetch }), new other.Kvorum({ fetch })];
+        console.log(await kv.transaction(() => second.put("a", 1)).catch((error) => error.code));
+        await kv.transaction(() => other.outsideTransaction(() => kv.put("a", 1)));
+      }
+    })()`;
+      expect(await run(process.execPath, ["-e", code])).toBe("bad_parameter\nbad_parameter\n");
+    },
+  );
+
+  it.each(["kvorum", "kvorum-client"])(
     "%s omits Node's code from a bundle for browsers, in both forms",
     async (name) => {
       const input = join(app, `${name}-page.js`);
