@@ -19,11 +19,12 @@ import {
   Kvorum,
   type KvorumOptions,
   op,
+  outsideTransaction,
   type Queue,
   type Tracer,
   type Tx,
   type Value,
-, outsideTransaction } from "#client";
+} from "#client";
 import { ServedCluster } from "#node/served-cluster";
 import { SlowLog } from "#router/http";
 import { silentLogger } from "#runtime";

@@ -1,7 +1,7 @@
 /** `kv.collection` against a real cluster. */
 import { afterAll, beforeAll, beforeEach, describe, expect, expectTypeOf, it } from "vitest";
 import * as z from "zod";
-import { bytes, type Entry, json, Kvorum, type Tx, tuple, type Value } from "#client";
+import { bytes, type Entry, json, Kvorum, type Tx, tuple, type Value, outsideTransaction } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 import { asRival } from "./rival.ts";
 import type { Cluster } from "./test-cluster.ts";
@@ -396,7 +396,7 @@ describe("R91: changing the indexes", () => {
     await withEmail().put("a", { age: 2 });
     const late = rival.transaction(async (tx) => {
       await rival.collection("users", { codec, indexes: { email } }).in(tx).put("b", { age: 1 });
-      await withBoth().buildIndex("age");
+      await outsideTransaction(() => withBoth().buildIndex("age"));
     });
     await expect(late).rejects.toMatchObject(conflict("age"));
     expect(await withBoth().get("b")).toBeNull();
@@ -471,7 +471,7 @@ describe("R91: changing the indexes", () => {
   function interrupted(action: () => Promise<unknown>) {
     let done: Promise<unknown> | undefined;
     const decode = async (bytes: Uint8Array, type: string): Promise<User> => {
-      done ??= action();
+      done ??= outsideTransaction(action);
       await done;
       return codec.decode(bytes, type);
     };
