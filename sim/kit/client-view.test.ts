@@ -64,7 +64,7 @@ it("the codec of a view validates its transactions and operations", async () => 
   await expect(users.batch([op.put("a", invalid)])).rejects.toMatchObject(rejected);
   const elsewhere = inKeyspace("other", op.put("a", invalid));
   await expect(users.txn({ then: [elsewhere] })).rejects.toMatchObject(rejected);
-  await users.transaction((tx) => users.queue("q").in(tx).cancel("none"));
+  await users.transaction((tx) => kv.at("typed/").queue("q").in(tx).cancel("none"));
   await users.txn({ then: [op.put("own", 7, { codec: json<number>() })] });
   expect(await keysOf(kv.at("typed/"))).toEqual(["own"]);
 });
