@@ -101,6 +101,21 @@ it("R67: an adapter's writes are applied while a transaction's function runs", a
   expect(await keysThere()).toEqual(["keyv/filled", "order"]);
 });
 
+it.each(["client", "urls", "url", "keyspace", "prefix"])(
+  "R66: an undefined %s selects no default",
+  (name) => {
+    const options = { [name]: undefined };
+    for (const open of [
+      (given?: object) => new KeyvKvorum(given),
+      (given?: object) => new KvorumSessionStore(given),
+      kvorumDriver,
+    ]) {
+      expect(() => open(options)).toThrow(`options.${name} is undefined`);
+      expect(() => open(undefined)).toThrow("is undefined");
+    }
+  },
+);
+
 describe("bulk calls", () => {
   interface Bulk {
     setMany(items: { key: string; value: string }[]): Promise<unknown>;

@@ -9,7 +9,7 @@ import {
   is,
   isObject,
   mismatch,
-  nullable,
+  rejectUndefined,
   type Warn,
 } from "#client/internal";
 
@@ -18,14 +18,14 @@ const ttlMsMax = 315_360_000_000;
 
 export interface AdapterOptions {
   /** An existing client. Without one, the adapter creates a client from `urls`, as `new Kvorum` does. */
-  readonly client?: Kvorum | undefined;
-  readonly urls?: Addresses | undefined;
+  readonly client?: Kvorum;
+  readonly urls?: Addresses;
   /** Another name for `urls`. */
-  readonly url?: Addresses | undefined;
+  readonly url?: Addresses;
   /** Default: the client's keyspace. */
-  readonly keyspace?: string | undefined;
+  readonly keyspace?: string;
   /** The prefix of all keys. The adapter never reads, changes or clears a key outside it. */
-  readonly prefix?: string | undefined;
+  readonly prefix?: string;
 }
 
 /** The argument of an adapter's constructor: its options, a client, or addresses. */
@@ -36,6 +36,12 @@ export interface Connection<Options> extends AdapterAccess {
   readonly prefix: string;
   readonly options: Partial<Options>;
 }
+
+const defaults = {
+  client: "create a client",
+  keyspace: "use the client's keyspace",
+  prefix: "use the adapter's default",
+};
 
 /** The client checks these. */
 const passed: Check = (value) => value;
@@ -63,27 +69,31 @@ const checkText = is(
  */
 export function connect<Options extends AdapterOptions>(
   adapter: string,
-  argument: AdapterArgument<Options>,
+  args: readonly [argument?: AdapterArgument<Options>],
   defaultPrefix: string,
   own: Readonly<Record<string, Check>> = {},
 ): Connection<Options> {
+  // Only a missing argument selects the defaults. An undefined one is rejected (R66).
+  const [argument] = args.length === 0 ? [{}] : args;
   // Anything but options or a client is an address, so that a wrong type fails and does not select the
   // default address.
   const isAddresses = !isObject(argument) || "href" in argument;
   // Not `instanceof`: the client may come from the other module form.
   const given = isAddresses ? { urls: argument } : isClient(argument) ? { client: argument } : argument;
   const options = given as object as Partial<Options> & AdapterOptions;
-  const { client, urls, url, keyspace } = options;
+  const { client } = options;
   const name = `${adapter}: options`;
+  rejectUndefined(options, name, defaults);
   if (client !== undefined) checkClient(client, `${name}.client`, ignore);
-  const kv = client === undefined ? new Kvorum({ urls, url, keyspace }) : inKeyspace(client, keyspace);
+  const addresses = Object.entries(options).filter(([field]) => field === "urls" || field === "url");
+  const kv = inKeyspace(client ?? new Kvorum(Object.fromEntries(addresses)), options.keyspace);
   const access = (kv as Kvorum & { readonly [adapterAccess]: AdapterAccess })[adapterAccess];
   const table = {
     client: passed,
     urls: passed,
     url: passed,
     keyspace: passed,
-    prefix: nullable(checkText),
+    prefix: checkText,
     ...own,
   };
   const { prefix = defaultPrefix } = fields(table)(options, name, access.warn) as AdapterOptions;

@@ -37,7 +37,7 @@ export class KvorumRateLimitStore implements Store {
         "KvorumRateLimitStore: options.prefix is required, because limiters with one prefix share their " +
           'counts; name the limiter, as in { client, prefix: "rate-limit/login/" }',
       );
-    this.#connection = connect("KvorumRateLimitStore", options, "");
+    this.#connection = connect("KvorumRateLimitStore", [options], "");
     this.prefix = this.#connection.prefix;
     this.#kv = this.#connection.kv;
   }

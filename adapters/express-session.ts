@@ -33,9 +33,9 @@ export class KvorumSessionStore extends Store {
   /** The last replacement of each session object. The client does not order transactions (R122). */
   readonly #lastSaves = new WeakMap<SessionData, Promise<unknown>>();
 
-  constructor(argument: AdapterArgument = {}) {
+  constructor(...args: [argument?: AdapterArgument]) {
     super();
-    this.#connection = connect("KvorumSessionStore", argument, "sessions/");
+    this.#connection = connect("KvorumSessionStore", args, "sessions/");
     this.#sessions = this.#connection.kv.at(this.#connection.prefix, jsonText);
   }
 

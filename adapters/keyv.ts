@@ -40,9 +40,9 @@ export class KeyvKvorum extends EventEmitter {
   readonly #connection: Connection<unknown>;
   #isKeyv6 = false;
 
-  constructor(argument: AdapterArgument = {}) {
+  constructor(...args: [argument?: AdapterArgument]) {
     super();
-    this.#connection = connect("KeyvKvorum", argument, "keyv/");
+    this.#connection = connect("KeyvKvorum", args, "keyv/");
     this.#kv = this.#connection.kv;
     this.#prefix = this.#connection.prefix;
   }

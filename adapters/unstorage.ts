@@ -49,9 +49,9 @@ const ownOptions = { ttl: (ttl: unknown) => cacheTtl(ttl, 1_000), driver: () => 
 
 /** Stores each item under `prefix` (default `unstorage/`) plus its key. */
 export function kvorumDriver(
-  argument: AdapterArgument<KvorumDriverOptions> = {},
+  ...args: [argument?: AdapterArgument<KvorumDriverOptions>]
 ): Driver<KvorumDriverOptions, Kvorum> {
-  const connection = connect("kvorumDriver", argument, "unstorage/", ownOptions);
+  const connection = connect("kvorumDriver", args, "unstorage/", ownOptions);
   const { kv, prefix, options, warn, outsideTransaction, writeAll } = connection;
   const nameOf = (key: string): string => prefix + textOf(key, "kvorumDriver: key", warn);
   const texts = kv.at(prefix, itemCodec);

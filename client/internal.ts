@@ -13,6 +13,7 @@ export {
   mismatch,
   nullable,
   once,
+  rejectUndefined,
   type Table,
   type Warn,
 } from "./arguments/check.ts";

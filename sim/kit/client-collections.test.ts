@@ -1,7 +1,7 @@
 /** `kv.collection` against a real cluster. */
 import { afterAll, beforeAll, beforeEach, describe, expect, expectTypeOf, it } from "vitest";
 import * as z from "zod";
-import { bytes, type Entry, json, Kvorum, type Tx, tuple, type Value, outsideTransaction } from "#client";
+import { bytes, type Entry, json, Kvorum, outsideTransaction, type Tx, tuple, type Value } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 import { asRival } from "./rival.ts";
 import type { Cluster } from "./test-cluster.ts";

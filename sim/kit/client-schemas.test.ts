@@ -5,6 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import * as z from "zod";
 import { type Codec, type Json, json, Kvorum, op, type Tx, text } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
+import { asRival } from "./rival.ts";
 import type { Cluster } from "./test-cluster.ts";
 
 interface Line {
@@ -514,7 +515,7 @@ it("R98: an update that runs again keeps the fields of the later value", async (
   const { city: _, ...later } = { ...stored, tier: 1 };
   let runs = 0;
   await kv.at(prefix, zod).update("a", async (old) => {
-    if (++runs === 1) await cluster.client().put(`${prefix}a`, later);
+    if (++runs === 1) await asRival(cluster.client()).put(`${prefix}a`, later);
     return old;
   });
   expect([runs, await raw()]).toEqual([2, later]);
@@ -565,7 +566,7 @@ it("R67: an update whose conflict was not received can be repeated with its idem
     zod,
   );
   const change = async (old: Order | null) => {
-    if (!stop.signal.aborted) await cluster.client().put(`${prefix}a`, stored);
+    if (!stop.signal.aborted) await asRival(cluster.client()).put(`${prefix}a`, stored);
     return old && { ...old, note: "m" };
   };
   const idempotencyKey = "interrupted";

@@ -105,7 +105,7 @@ class TxCall<R> {
     this.#reads = new TxReads(client, this.#deadline);
     this.#idempotencyKey = idempotencyKey;
     this.#contention = contentionOf(caller);
-    this.#mustNotWrite = OutsideWrites.areForbidden(caller);
+    this.#mustNotWrite = OutsideWrites.areForbidden();
     this.#reservation = new Reservation(client.space, this.#deadline, this.#contention);
   }
 

@@ -11,6 +11,7 @@ import { toBytes } from "../../values/bytes.ts";
 import { anyValue, type Codec, contentTypeOf, counter, encodedAs } from "../../values/codec.ts";
 import { entryOf, type Stored } from "../../values/entry.ts";
 import { keepsLifetime } from "../../values/lifetime.ts";
+import { checkUntyped } from "../../values/own-keys.ts";
 import { KeyPrefix } from "../../values/ranges.ts";
 import type { Place } from "../../values/rewrite.ts";
 import { type Buffered, incremented, type TxBuffer } from "./buffer.ts";
@@ -196,6 +197,7 @@ export class TxRoot<T = Value> extends TxView<T> implements Tx<T> {
   queue(name: string, codec?: undefined, options?: QueueOptions): TxQueue<Value>;
   queue<J>(name: string, codec: Codec<J>, options?: QueueOptions): TxQueue<J>;
   queue(name: string, codec: Codec<Value> = anyValue, options?: QueueOptions): TxQueue<Value> {
+    checkUntyped("tx.queue", this.#codec);
     const space = spaceOf(this.#buffer.caller, this.#keyspace);
     const store = new QueueStore(space, name, codec, inView(this.#prefix, options));
     return txQueue(this.#buffer, TxRoot.unprefixed(this, this.#keyspace, store.prefixOf(0)), store);
