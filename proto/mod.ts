@@ -664,10 +664,13 @@ export {
 } from "./settings.ts";
 export { type SizeLimit, sizeLimitBytesMin } from "./size-limit.ts";
 export {
+  advancingText,
   isWriteOp,
+  promotionObstacle,
   standbyChangeBytesMax,
   standbyContactEveryMs,
   standbyContactKey,
+  standbyLoadingText,
   standbyPositionKey,
   standbySilentMs,
   standbyText,
@@ -695,7 +698,6 @@ export {
   formatTimeToMs,
   parseDurationMs,
   parseTime,
-  primaryQuietMs,
   timeMicrosMax,
 } from "./times.ts";
 export {

@@ -76,6 +76,3 @@ export function parseDurationMs(text: string): number | undefined {
   const ms = Number(count) * (unitsMs[unit] ?? Number.NaN);
   return Number.isSafeInteger(ms) ? ms : undefined;
 }
-
-/** A primary with a more recent write may still be in use, so its standby is not promoted (R94). */
-export const primaryQuietMs = 15_000;

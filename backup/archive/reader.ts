@@ -111,11 +111,6 @@ export class Archive {
   readonly id: string;
   readonly marker: Marker;
   readonly store: Store;
-  /**
-   * The time of the latest put that a stream has yielded; 0 if there was none. A delete does not count,
-   * because it may be an expiry, which also occurs in a cluster that rejects writes.
-   */
-  lastWriteMicros = 0;
   #tail: Tail | undefined;
   /** The damage that hides the segments after the tail. */
   #tailDamage: DamageError | undefined;
@@ -385,8 +380,6 @@ export class Archive {
         const all =
           backlog === undefined ? transactionsOf(this.store, segment) : backlogOf(this.store, head, backlog);
         const found = all.filter((one) => includes(period, one.timeMicros));
-        const lastPut = found.findLast(({ changes }) => changes.some(({ type }) => type === "put"));
-        this.lastWriteMicros = Math.max(this.lastWriteMicros, lastPut?.timeMicros ?? 0);
         if (found.length > 0) yield found;
         previous = { head, sha256, index: undefined };
         this.#cursor = previous;

@@ -300,16 +300,18 @@ export class Appender {
     return { lines: [], index: this.#withLossesAndStamps(index), finished: [] };
   }
 
-  /** @returns the content of the next segment, unless the draft can wait for a later round */
+  /**
+   * A segment is due after each pause, even if no time has passed in the feeds, as with a clock that was set
+   * back or a shard without a quorum. It shows a standby that the cluster still responds (R94).
+   * @returns the content of the next segment, unless the draft can wait for a later round
+   */
   #nextSegment({ lines, index }: Draft, isLast: boolean): SegmentContent | undefined {
     const { clock, intervalMs } = this.#parts;
     const backlogs = this.#backlogs.records;
     const untilMicros = this.#takenMicros;
     const hasChanges = lines.length > 0 || backlogs?.some(({ transactions }) => transactions.length > 0);
     const hasNews = hasChanges === true || index !== this.#writer.index;
-    const hasAdvanced =
-      untilMicros > this.#writer.untilMicros || backlogs?.some((one) => one.untilMicros > one.afterMicros);
-    const isDue = hasAdvanced === true && clock.nowMs() - this.#appendedMs >= this.#pauseMs;
+    const isDue = clock.nowMs() - this.#appendedMs >= this.#pauseMs;
     if (!hasNews && !isDue && !(isLast && this.#pauseMs > 0)) return undefined;
     this.#pauseMs = Math.min(
       2 * (hasNews ? intervalMs : Math.max(intervalMs, this.#pauseMs)),

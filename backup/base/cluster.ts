@@ -50,10 +50,15 @@ export async function fetchOne<Name extends SchemaName>(
 }
 
 /** The items of each page of a list or a scan. */
-export async function* pagesOf<Item>(api: Api, path: string, query: Query): AsyncIterable<readonly Item[]> {
+export async function* pagesOf<Item>(
+  api: Api,
+  path: string,
+  query: Query,
+  headers: Request["headers"] = {},
+): AsyncIterable<readonly Item[]> {
   let cursor: string | undefined;
   do {
-    const page = asDocument(await api.json({ method: "GET", path, query: { ...query, cursor } }));
+    const page = asDocument(await api.json({ method: "GET", path, query: { ...query, cursor }, headers }));
     if (!Array.isArray(page["items"]))
       throw new BackupError("failed", `${path}: the response has no list of items`);
     yield page["items"];

@@ -1,8 +1,8 @@
 import { join } from "node:path";
 import { basePath } from "#proto/responses";
 import { plural } from "#runtime";
-import { type Api, fetchOne, openSpread, type Query } from "../base/cluster.ts";
-import { type Environment, wallMs } from "../base/environment.ts";
+import { type Api, openSpread, type Query } from "../base/cluster.ts";
+import { wallMs } from "../base/environment.ts";
 import { BackupError, KeyError } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
 import { ConfigurationReader } from "../configuration/reader.ts";
@@ -188,7 +188,6 @@ async function backUpSelected(
     let hasStarted = false;
     const run = async (instant: Query): Promise<Backup | "outdated"> => {
       hasStarted = true;
-      if (selected.status.standby === true) await checkWhole(context);
       return (await selected.lacksKeyspace()) ? "outdated" : backUpInstant(instant);
     };
     const done = await selected.unlessDeleted(
@@ -197,13 +196,6 @@ async function backUpSelected(
     );
     if (done !== undefined) return done;
   }
-}
-
-/** @throws BackupError if the data of a standby is no state of its source (R82) */
-async function checkWhole({ cluster }: Environment): Promise<void> {
-  if ((await fetchOne<"Standby">(cluster, "/v1/admin/standby")).state !== "loading") return;
-  const advice = "repeat the command after the load, or pass --inconsistent";
-  throw new BackupError("failed", `the standby is loading, so its data is incomplete: ${advice}`);
 }
 
 /**

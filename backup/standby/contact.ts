@@ -2,13 +2,19 @@ import { type ApiType, reportText, standbyContactEveryMs, standbySilentMs } from
 import type { Archive } from "../archive/reader.ts";
 import { sendJson } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
-import { asUndefined } from "../base/errors.ts";
+import { asUndefined, hasCode } from "../base/errors.ts";
 import { standbyPath } from "./state.ts";
+
+/** How long an archive must be without a new segment to count as stopped, beyond its archiver's pauses. */
+const stillMsMin = 15_000;
+/** The limit of that time. It exceeds the longest `--interval` of an archiver. */
+export const stillMsMax = 75_000;
 
 /** A poll that reached the end of the archive, with the time at which it began. */
 interface Poll {
   readonly archive: Archive;
   readonly atMs: number;
+  readonly isStopped: boolean;
 }
 
 /**
@@ -22,6 +28,8 @@ export class Contact {
   readonly #replayerId: string;
   readonly #location: string;
   #seen: Poll | undefined;
+  /** The checksum of the last segment, and when this process first saw it. No wall clock is involved. */
+  #last = { sha256: "", sinceMs: 0 };
   #state: "idle" | "running" | "closed" = "idle";
   #cancel = (): void => {};
 
@@ -33,13 +41,18 @@ export class Contact {
 
   /** Polls the archive for its end. The result covers every segment that was stored before the call. */
   async refresh(archive: Archive): Promise<void> {
-    const atMs = this.#context.clock.nowMs();
+    const { clock } = this.#context;
+    const atMs = clock.nowMs();
     // After an absence the next segment may be pruned or lost, which looks like the end without a list.
     const wasAbsent = this.#seen !== undefined && atMs - this.#seen.atMs > standbySilentMs;
     await (wasAbsent ? archive.relist() : archive.refresh());
     // An archive that was deleted or damaged has no end that a promotion could rely on.
-    const hasEnd = archive.tail !== undefined && archive.tailDamage === undefined;
-    if (hasEnd) this.#seen = { archive, atMs };
+    const { tail, tailDamage } = archive;
+    if (tail === undefined || tailDamage !== undefined) return;
+    if (tail.sha256 !== this.#last.sha256) this.#last = { sha256: tail.sha256, sinceMs: clock.nowMs() };
+    // An archiver notices the end of its pause only at its next round, which can take as long again.
+    const stillMs = Math.min(stillMsMin + 2 * tail.head.pauseMs, stillMsMax);
+    this.#seen = { archive, atMs, isStopped: atMs - this.#last.sinceMs >= stillMs };
   }
 
   /** Starts the periodic reports. Call it once the position names this replayer. */
@@ -61,9 +74,15 @@ export class Contact {
   }
 
   async #send(poll: Poll): Promise<void> {
-    const contact = { follower: this.#replayerId, archive: this.#report(poll) };
-    // The replay meets a failure of the cluster too, and reports it.
-    await sendJson(this.#context.cluster, "PUT", `${standbyPath}/contact`, contact).catch(asUndefined);
+    const { cluster } = this.#context;
+    const put = (archive: ApiType<"FollowedArchive">): Promise<unknown> =>
+      sendJson(cluster, "PUT", `${standbyPath}/contact`, { follower: this.#replayerId, archive });
+    const report = this.#report(poll);
+    await put({ ...report, stopped: poll.isStopped })
+      // A node of cluster version 11 may reject `stopped`, and a replayer is upgraded before its nodes.
+      .catch((error: unknown) => (hasCode(error, "bad_parameter") ? put(report) : Promise.reject(error)))
+      // The replay meets a failure of the cluster too, and reports it.
+      .catch(asUndefined);
   }
 
   #report({ archive, atMs }: Poll): ApiType<"FollowedArchive"> {
@@ -73,7 +92,6 @@ export class Contact {
       ...(keyspace === undefined ? {} : { keyspace }),
       end: archive.endMicros,
       restorable_end: archive.restorableRanges().at(-1)?.toMicros ?? 0,
-      ...(archive.lastWriteMicros === 0 ? {} : { last_write: archive.lastWriteMicros }),
       read_age_ms: Math.round(this.#context.clock.nowMs() - atMs),
       ...(this.error === undefined ? {} : { error: reportText(this.error) }),
     };

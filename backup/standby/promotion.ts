@@ -3,9 +3,10 @@
  * @module
  */
 
+import type { ApiType } from "#proto";
 import { type Cluster, keyspaceNamesOf, sendJson, snapshotKeyspacesMax } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
-import { BackupError, hasCode, isTransient } from "../base/errors.ts";
+import { BackupError, isTransient } from "../base/errors.ts";
 import { fetchStatus, type Status, standbyPath } from "./state.ts";
 
 const pollMs = 250;
@@ -21,20 +22,8 @@ export async function enterStandby(cluster: Cluster): Promise<void> {
   await awaitWritesInFlight(cluster);
 }
 
-/**
- * @param force - accepts a standby that is loading, or whose primary writes
- * @param until - the primary's last write, after which it was found to have stopped
- */
-export async function promoteStandby(cluster: Cluster, force: boolean, until?: number): Promise<Status> {
-  const send = async (body: object): Promise<Status> =>
-    (await sendRepeatable(cluster, "POST", "/v1/admin/promote", body)) as Status;
-  try {
-    return await send(force ? { force } : {});
-  } catch (error) {
-    // A node of cluster version 10 rejects `until`, and needs none.
-    if (until === undefined || !hasCode(error, "conflict")) throw error;
-    return await send({ until });
-  }
+export async function promoteStandby(cluster: Cluster, promotion: ApiType<"Promotion">): Promise<Status> {
+  return (await sendRepeatable(cluster, "POST", "/v1/admin/promote", promotion)) as Status;
 }
 
 /** The barrier of a snapshot passes only after every write that a shard has accepted is applied (R54). */

@@ -31,6 +31,8 @@ export interface ReplayerOptions {
   readonly location?: string;
   /** The standby also gets the settings, the keyspaces' options and the stored tokens. */
   readonly withConfiguration?: boolean;
+  /** The `follower` of a silent replayer, in whose name this one runs. That one can then still return. */
+  readonly substituteFor?: string | undefined;
   /** The most changes in one transaction. Default: the cluster's limit. */
   readonly batchChangesMax?: number;
 }
@@ -48,7 +50,7 @@ export class Replayer {
   readonly #configuration: ConfigurationReplayer | undefined;
   #archive: Archive | undefined;
   /** The position has named this process, so any other name there means a takeover. */
-  #hasTakenOver = false;
+  #hasTakenOver: boolean;
   #isConfirmed = false;
   #isStopped = false;
   /** The failures since the last success. */
@@ -59,7 +61,8 @@ export class Replayer {
     this.#context = context;
     this.#store = store;
     this.#options = options;
-    this.#id = context.random.hex(8);
+    this.#id = options.substituteFor ?? context.random.hex(8);
+    this.#hasTakenOver = options.substituteFor !== undefined;
     this.#contact = new Contact(context, this.#id, options.location ?? store.location);
     if (options.withConfiguration === true) this.#configuration = new ConfigurationReplayer(context);
   }

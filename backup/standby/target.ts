@@ -167,11 +167,12 @@ export async function occupiedKeyspaces(cluster: Cluster, limit: number = Infini
   return occupied;
 }
 
-/** The pages of a keyspace's keys that are not empty. */
+/** The pages of a keyspace's keys that are not empty. The header admits the scan during a load. */
 async function* keysOf(cluster: Cluster, name: string, limit: number): AsyncGenerator<JsonBytes[]> {
   const query = { keys_only: "true", limit: String(limit) };
-  for await (const items of pagesOf<Pick<Row, "key">>(cluster.open(), `${basePath(name)}/scan`, query))
-    if (items.length > 0) yield items.map(({ key }) => key);
+  const headers = { "kvorum-replay": "1" };
+  const pages = pagesOf<Pick<Row, "key">>(cluster.open(), `${basePath(name)}/scan`, query, headers);
+  for await (const items of pages) if (items.length > 0) yield items.map(({ key }) => key);
 }
 
 function sizeOf({ key, value = "" }: Change): number {

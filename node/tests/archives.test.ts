@@ -193,9 +193,24 @@ describe("the contact of a standby's replayer (R94)", () => {
     expect((await status()).warning).toContain("ends in a gap");
   });
 
+  it.each([
+    [{ stopped: false, end: 100, restorable_end: 100 }, {}, "still advances"],
+    // The report of a replayer of 0.11.0.
+    [{ last_write: 1, end: 100, restorable_end: 100 }, {}, "still advances"],
+    [{ stopped: true }, {}, "but the archive ends at"],
+    [{ stopped: true, end: 50, restorable_end: 50 }, {}, "but the archive ends at"],
+    [{ stopped: true, restorable_end: 100 }, {}, "in a gap"],
+    [{ stopped: true, end: 100, restorable_end: 100, read_age_ms: 30_000 }, {}, "not looked"],
+    [{ stopped: true }, { until: 101 }, "before until"],
+  ])("%j prevents the promotion %j", async (report, promotion, why) => {
+    expect((await contact(report)).status).toBe(200);
+    const { status, body } = await send("POST promote", "ada", promotion);
+    expect([status, body.detail]).toEqual([409, expect.stringContaining(why)]);
+  });
+
   it("is named by a promotion before the end", async () => {
     await contact();
-    const { body } = await send("POST promote", "ada", {});
+    const { body } = await send("POST promote", "ada", { until: 100 });
     expect(body).toMatchObject({ state: "primary", warning: expect.stringContaining("were not applied") });
     expect((await contact()).status).toBe(409);
   });

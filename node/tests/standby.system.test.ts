@@ -17,7 +17,8 @@ type Status = ApiType<"Standby"> | Failure;
 const rejected = { kind: "failed", code: "standby", outcome: "not_applied" };
 
 function call(cluster: TestCluster, method: "enter" | "promote", through = cluster.any.services): Status {
-  return cluster.wait<Status>(method, (done) => through.standby[method]({}, 20_000, done));
+  const request = method === "promote" ? { until: 1 } : { serial: 1 };
+  return cluster.wait<Status>(method, (done) => through.standby[method](request, 20_000, done));
 }
 
 function apply(cluster: TxnCluster, changes: Parameters<StandbyApi["apply"]>[0]): unknown {

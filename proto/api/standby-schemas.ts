@@ -6,7 +6,7 @@ export const standbySchemas = {
     properties: {
       state: {
         description:
-          "`primary` accepts writes. `read_only` has no follower. `loading` has no consistent state yet. `promoting` has fenced its follower, but still rejects writes",
+          "`primary` accepts writes. `read_only` has no follower. `loading` has no consistent state, and rejects reads. `promoting` has fenced its follower, but still rejects writes",
         type: "string",
         enum: ["primary", "read_only", "loading", "following", "promoting"],
       },
@@ -64,17 +64,17 @@ export const standbySchemas = {
       archive: { $ref: "#/components/schemas/FollowedArchive" },
     },
   },
+  // It admits unknown fields, because a replayer may be of another release.
   FollowedArchive: {
     description: "what a replayer knows of its archive",
     type: "object",
     required: ["location", "end", "restorable_end", "read_age_ms"],
-    additionalProperties: false,
     properties: {
       location: { $ref: "#/components/schemas/ReportText" },
       keyspace: { $ref: "#/components/schemas/Name" },
       end: { $ref: "#/components/schemas/Micros" },
       restorable_end: { $ref: "#/components/schemas/Micros" },
-      last_write: { $ref: "#/components/schemas/Micros" },
+      stopped: { description: "whether the archive has stopped advancing", type: "boolean" },
       read_age_ms: {
         description: "the time since the replayer last looked for the end",
         type: "integer",
@@ -158,11 +158,13 @@ export const standbySchemas = {
     additionalProperties: false,
     properties: {
       force: {
-        description: "true, to promote a standby that is loading, or whose primary has just written",
+        description:
+          "true, to promote a standby that is loading, or whose archive advances or may have later writes",
         type: "boolean",
       },
       until: {
-        description: "a commit time after which the primary has accepted no write",
+        description:
+          "a commit time after which the primary accepts no write; the standby must have reached it",
         type: "integer",
         minimum: 0,
       },

@@ -4,11 +4,14 @@ import {
   type GroupId,
   type NodeId,
   previousClusterVersion,
+  standbyPositionKey,
+  systemKeyspace,
   type TxnResolver,
   timeMicrosMax,
 } from "#proto";
 import { type Clock, invariant, type Logger, type Random } from "#runtime";
 import type { RequestHandler, Rpc } from "#transport";
+import { type GatedRequest, LoadGate } from "./core/admission/load-gate.ts";
 import { beforeWindow, checkPast } from "./core/admission/past-window.ts";
 import { type Patience, ReadAdmission, type ReadPermit, subjectOf } from "./core/admission/read-admission.ts";
 import { sizeLimitFailure } from "./core/admission/size-gate.ts";
@@ -43,9 +46,9 @@ import {
   type TxnOutcome,
   tooBusy,
 } from "./core/outcome.ts";
-import { isFailure, run } from "./core/procedure.ts";
+import { isFailure, type Procedure, run } from "./core/procedure.ts";
 import { allKeys, rangeOfKey } from "./core/routes/key-ranges.ts";
-import { KeyspaceLookup } from "./core/routes/keyspace-lookup.ts";
+import { type Found, KeyspaceLookup } from "./core/routes/keyspace-lookup.ts";
 import type { RouteCache } from "./core/routes/route-cache.ts";
 import { encodedIn, type KeyRange, type KeyspaceRoutes } from "./core/routes/route-map.ts";
 import { unlessStale } from "./core/routes/staleness.ts";
@@ -111,9 +114,7 @@ export interface ReadIntent extends ReadSpec {
   readonly timeoutMs: number;
 }
 
-export interface ScanIntent extends ScanParams, Patience {
-  readonly keyspace: string;
-}
+export interface ScanIntent extends ScanParams, Patience, GatedRequest {}
 
 /** Without a snapshot or a time, a dump has the shard's present state. */
 export interface DumpIntent extends PartIntent {
@@ -149,6 +150,7 @@ export class Router {
   readonly #watches: Watches;
   readonly #relay: Relay;
   readonly #keyspaces: KeyspaceLookup;
+  readonly #loadGate: LoadGate;
 
   constructor(options: RouterOptions) {
     const { clock, random, logger, rpc, cache } = options;
@@ -185,7 +187,15 @@ export class Router {
     this.#whyClosed = whyClosed;
     const keyspaces = new KeyspaceLookup(this.context, admin, whyClosed);
     this.#keyspaces = keyspaces;
-    this.snapshots = new Snapshots(this.context, { whyClosed, keyspaces });
+    const position = {
+      keyspace: systemKeyspace,
+      key: standbyPositionKey,
+      consistency: "linearizable",
+    } as const;
+    this.#loadGate = new LoadGate(clock, cache, (timeoutMs, done) =>
+      this.read({ ...position, timeoutMs }, done),
+    );
+    this.snapshots = new Snapshots(this.context, { whyClosed, keyspaces, loadGate: this.#loadGate });
     this.transactions = new Transactions(this.context, keyspaces);
     this.resolver = new Resolver(this.transactions.sender, admin);
     const { shards } = this.context;
@@ -411,7 +421,7 @@ export class Router {
 
   /** Makes every later revision of a keyspace exceed `revision` (R95). */
   raiseFloor(intent: FloorIntent, done: (outcome: FloorOutcome) => void): void {
-    this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs, permit) => {
+    this.#admit({ ...intent, ignoresLoad: true }, overheadBytes, done, (keyspace, timeoutMs, permit) => {
       permit.release();
       run(raiseFloor(this.context, keyspace, { ...intent, timeoutMs }), done);
     });
@@ -422,10 +432,14 @@ export class Router {
     this.stats.watches++;
     const begin = (routes: KeyspaceRoutes, timeoutMs: number): void =>
       this.#watches.start(routes, { ...intent, timeoutMs }, listener);
-    const keyspace =
-      this.#whyClosed() === undefined ? this.context.cache.keyspace(intent.keyspace) : undefined;
+    const keyspace = this.#routesAtOnce(intent);
     if (keyspace !== undefined) begin(keyspace, intent.timeoutMs);
     else this.#lookUp(intent, begin, (code, detail) => listener.ended(code, detail));
+  }
+
+  /** Ends the watches of users' keys with an error after which their clients reconnect. */
+  interruptWatches(detail: string): void {
+    this.#watches.interrupt(detail);
   }
 
   /** Sends a request to the placement leader. A mutation is applied at most once, despite retries. */
@@ -464,18 +478,17 @@ export class Router {
 
   /** Admits a request and resolves its keyspace. `start` must release the permit, or pass it on. */
   #admit(
-    intent: Requested & { readonly keyspace: string; readonly timeoutMs: number },
+    intent: Requested & GatedRequest & { readonly timeoutMs: number },
     bytes: number,
     reject: (failure: Failure) => void,
     start: (keyspace: KeyspaceRoutes, timeoutMs: number, permit: InFlightPermit) => void,
   ): void {
-    const { cache, inFlight } = this.context;
-    const permit = inFlight.admit(bytes, intent.requester);
+    const permit = this.context.inFlight.admit(bytes, intent.requester);
     if (permit === undefined) {
       reject(tooBusy(this.stats, "router_in_flight", inFlightFullText));
       return;
     }
-    const keyspace = this.#whyClosed() === undefined ? cache.keyspace(intent.keyspace) : undefined;
+    const keyspace = this.#routesAtOnce(intent);
     if (keyspace !== undefined) {
       start(keyspace, intent.timeoutMs, permit);
       return;
@@ -563,17 +576,27 @@ export class Router {
     return unlessStale(this.context.cache, failure);
   }
 
+  /** @returns undefined if the request needs `#lookUp` */
+  #routesAtOnce(request: GatedRequest): KeyspaceRoutes | undefined {
+    if (this.#whyClosed() !== undefined || this.#loadGate.appliesTo(request)) return undefined;
+    return this.context.cache.keyspace(request.keyspace);
+  }
+
+  /** The gate comes first, because a standby that is loading may lack the keyspace. */
+  *#find(request: GatedRequest, deadlineMs: number): Procedure<Found> {
+    if (this.#loadGate.appliesTo(request)) yield* this.#loadGate.pass(deadlineMs);
+    return yield* this.#keyspaces.find(request.keyspace, deadlineMs);
+  }
+
   #lookUp(
-    { keyspace, timeoutMs }: { readonly keyspace: string; readonly timeoutMs: number },
+    request: GatedRequest & { readonly timeoutMs: number },
     start: (keyspace: KeyspaceRoutes, leftMs: number) => void,
     reject: (code: Code, detail: string) => void,
   ): void {
     const { clock } = this.context;
-    const startMs = clock.nowMs();
-    run(this.#keyspaces.find(keyspace, startMs + timeoutMs), (found) =>
-      "code" in found
-        ? reject(found.code, found.detail)
-        : start(found, timeoutMs - (clock.nowMs() - startMs)),
+    const deadlineMs = clock.nowMs() + request.timeoutMs;
+    run(this.#find(request, deadlineMs), (found) =>
+      "code" in found ? reject(found.code, found.detail) : start(found, deadlineMs - clock.nowMs()),
     );
   }
 }

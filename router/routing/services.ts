@@ -48,7 +48,8 @@ export class Services {
 
     this.leases = new Leases({ ...backend, random, cache });
     router.setAttacher((intent, done) => this.leases.attach(intent, done));
-    this.standby = new Standby({ ...backend, random, cache });
+    const interruptWatches = (detail: string): void => router.interruptWatches(detail);
+    this.standby = new Standby({ ...backend, random, cache, interruptWatches });
     this.reservations = new Reservations(context);
     rpc.serve(reservationMethods.exclude, this.reservations.exclusions.serve);
     this.cachePeers = new CachePeers(context);

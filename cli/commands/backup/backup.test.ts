@@ -212,18 +212,14 @@ describe("kvorum backup", () => {
     expect((await fixture.kvorum(["backup", folder])).out).toContain("users: 0 keys");
   });
 
-  it.each([
-    ["of a standby that is loading", '{"standby":true}', "is loading"],
-    ["whose stored tokens cannot be read", '{"version":10,"tokens_version":1}', "internal"],
-  ])("writes no backup %s", async (_, status, why) => {
+  it("writes no backup whose stored tokens cannot be read", async () => {
     const responses: Readonly<Record<string, MockResponse>> = {
-      "/v1/admin/cluster": { body: status },
-      "/v1/admin/standby": { body: '{"state":"loading"}' },
+      "/v1/admin/cluster": { body: '{"version":10,"tokens_version":1}' },
       "/v1/admin/hashes": problem(500, "internal"),
     };
     fixture.respond = (request) => responses[request.url] ?? serving(request);
     const { code, err } = await fixture.kvorum(["backup", folder]);
-    expect([code === 0, err, readdirSync(folder)]).toEqual([false, expect.stringContaining(why), []]);
+    expect([code === 0, err, readdirSync(folder)]).toEqual([false, expect.stringContaining("internal"), []]);
   });
 
   it("is narrowed only by the flag, and not by the keyspace of other commands", async () => {

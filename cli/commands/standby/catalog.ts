@@ -15,7 +15,8 @@ export const standbyCommands: readonly Command[] = [
   },
   {
     name: "promote",
-    summary: "Make a standby accept writes once its primary has stopped writing and it has the whole archive",
+    summary:
+      "Make a standby accept writes once its archive has stopped advancing and it has applied all of it",
     args: [],
     examples: ["kvorum promote", "kvorum promote --until 2026-03-01T12:00:01.000000Z --yes"],
     settings: [

@@ -1,13 +1,13 @@
 import {
+  awaitArchiveEnd,
   awaitPosition,
-  catchUp,
   describeStatus,
   type Environment,
   enterStandby,
   fetchStatus,
+  type Promotable,
   promoteStandby,
   raiseAbovePosition,
-  type Status,
 } from "#backup";
 import { openAdmin } from "../../api/admin.ts";
 import { print } from "../../api/documents.ts";
@@ -55,7 +55,7 @@ export const promote: Run = async (context) => {
   const force = values.get(whileLoading, false);
   if (force) requireCommandLine(values, "promote", [whileLoading]);
   const environment = environmentOf(context);
-  const status = await drain(context, environment, force);
+  const { status, promotion } = await drain(context, environment, force);
   const { state } = status;
   const warning = force && state === "following" ? forceWarning : undefined;
   if (status.serial === 0) throw new CommandError(exitCodes.failed, "this cluster is not a standby");
@@ -70,7 +70,7 @@ export const promote: Run = async (context) => {
       await confirm(context, "promote", "makes the cluster accept writes, and it can follow no further");
   }
   if (state !== "primary") await raiseAbovePosition(environment, status);
-  const promoted = await promoteStandby(environment.cluster, force, status.contact?.archive.last_write);
+  const promoted = await promoteStandby(environment.cluster, promotion);
   const time = promoted.position?.time;
   const data = time === undefined ? "" : `; it has every transaction of its source up to ${formatTime(time)}`;
   const what = state === "primary" ? "the cluster was promoted already" : "the cluster accepts writes";
@@ -78,18 +78,17 @@ export const promote: Run = async (context) => {
   return print(context, { ...promoted, warning }, () => `${what}${data}\n`);
 };
 
-/** Reads the status, after the standby has reached `--until` and, unless forced, the primary's last write. */
-async function drain(context: Context, environment: Environment, force: boolean): Promise<Status> {
+/** Waits until the standby has reached `--until` or else, unless forced, the end of a stopped archive. */
+async function drain(context: Context, environment: Environment, force: boolean): Promise<Promotable> {
   const { values, io } = context;
   const first = await fetchStatus(environment.cluster);
-  const untilMicros = await timeResolver(values, async () => first.time)(drainUntil);
-  const onWait = (): void =>
-    io.err(`waiting for ${formatTime(untilMicros ?? 0)}: ${describeStatus(first)}\n`);
-  const status =
-    untilMicros === undefined ? first : await awaitPosition(environment, first, untilMicros, onWait);
-  if (status.state !== "following" || force) return status;
-  return catchUp(environment, status, {
-    untilMicros,
+  const until = await timeResolver(values, async () => first.time)(drainUntil);
+  if (until !== undefined) {
+    const onWait = (): void => io.err(`waiting for ${formatTime(until)}: ${describeStatus(first)}\n`);
+    return { status: await awaitPosition(environment, first, until, onWait), promotion: { force, until } };
+  }
+  if (first.state !== "following" || force) return { status: first, promotion: { force } };
+  return awaitArchiveEnd(environment, first, {
     location: values.get(archiveSource),
     openStore: async (location) => (await openArchiveStore(context, location, "promotion")).store,
   });

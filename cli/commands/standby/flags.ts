@@ -25,15 +25,15 @@ export const confirmed: Setting<boolean> = switchSetting({
 });
 export const whileLoading: Setting<boolean> = switchSetting({
   flag: "force",
-  help: "promote at once, even if the primary still writes, or the standby is loading or may lack archived writes",
+  help: "promote at once, even if the archive still advances, or the standby is loading or may lack archived writes",
 });
 export const drainUntil: Setting<TimeArgument> = timeSetting({
   flag: "until",
   value: "TIME",
-  help: "first wait until the standby has every transaction up to TIME, which kvorum standby enter prints",
+  help: "promote once the standby has every transaction up to TIME, which kvorum standby enter prints on the primary",
 });
 export const archiveSource: Setting<string> = textSetting({
   flag: "archive",
   value: "SOURCE",
-  help: "where to look for the archive's end if the replayer is silent (default: the location that it reported)",
+  help: "the archive to apply if the replayer is silent (default: the location that it reported)",
 });

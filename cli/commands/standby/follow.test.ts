@@ -3,7 +3,7 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { DirectoryStore, type Keyring, openArchive } from "#backup";
+import { DirectoryStore, type Keyring } from "#backup";
 import {
   ArchiveFixture,
   EncryptedStore,
@@ -164,14 +164,12 @@ it("a promotion fences the follower, and only a fresh decision makes it follow a
   expect((await fixture.kvorum("status")).out).toMatch(
     /standby +following archive \w+, complete up to 2020-/,
   );
-  // A promotion waits for a replayer that has just reported.
-  cluster.clock.advance(6_000);
-  expect(await fixture.kvorum("promote")).toMatchObject(failure(2, "--yes"));
+  expect(await fixture.kvorum(`promote --until ${fixture.time}`)).toMatchObject(failure(2, "--yes"));
   await fixture.transfers(4, 400);
   const pass = fixture.onApply;
   fixture.onApply = (apply, changes, ...rest) => {
     if (changes.position.time === fixture.time)
-      cluster.wait("promoted", (done) => cluster.any.services.standby.promote({}, 9_000, done));
+      cluster.wait("promoted", (done) => cluster.any.services.standby.promote({ force: true }, 9_000, done));
     apply(changes, ...rest);
   };
   const { code, out } = await fixture.follow();
@@ -185,7 +183,6 @@ it("a promotion fences the follower, and only a fresh decision makes it follow a
   expect(cluster.values("mine")).toEqual(["mine"]);
   await fixture.follow(reloadOf(out));
   expect([fixture.stored, cluster.values("mine")]).toEqual([fixture.balances, [undefined]]);
-  cluster.clock.advance(6_000);
   expect(await fixture.kvorum(`promote --yes --until ${fixture.time}`)).toMatchObject({ code: 0 });
   expect((await fixture.follow(reloadOf(out))).out).toContain("was promoted");
   expect(cluster.put("mine")).toMatchObject({ kind: "put" });
@@ -199,7 +196,7 @@ it("a promotion while a reload is being verified leaves the cluster writable (R8
   const { standby } = cluster.front.services;
   const enter = standby.enter.bind(standby);
   standby.enter = (...request) => {
-    cluster.wait("promoted", (done) => cluster.any.services.standby.promote({}, 9_000, done));
+    cluster.wait("promoted", (done) => cluster.any.services.standby.promote({ force: true }, 9_000, done));
     enter(...request);
   };
   expect((await fixture.follow(`--reload ${position.id}`)).out).toContain("was promoted");
@@ -289,9 +286,20 @@ it("overwrites only on request, is not promoted while it loads, and resumes its 
   expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(1, "--force"));
   const promoted = cluster.wait("promote", (done) => cluster.any.services.standby.promote({}, 9_000, done));
   expect(promoted).toMatchObject({ code: "conflict" });
-  const loaded = fixture.read("p1000", "users");
+  for (const line of [
+    "get a",
+    "export --timeout 1s",
+    "export --inconsistent --timeout 1s",
+    "backup DIR/b --timeout 1s",
+  ])
+    expect(await fixture.kvorum(line)).toMatchObject({ ...failure(5, "this standby is loading"), out: "" });
+  const written: string[] = [];
+  fixture.onApply = (apply, changes, ...rest) => {
+    written.push(...changes.ops.map(({ key }) => String(key)));
+    apply(changes, ...rest);
+  };
   expect(await fixture.follow()).toMatchObject({ code: 0 });
-  expect(fixture.read("p1000", "users")).toMatchObject({ stored: "stored" in loaded ? loaded.stored : 0 });
+  expect([fixture.read("p1000", "users").kind, written.includes("p1000")]).toEqual(["found", false]);
   expect([fixture.read("q1699", "users").kind, fixture.read("old").kind]).toEqual(["found", "absent"]);
   expect([fixture.stored, fixture.read("k", "old")]).toMatchObject([fixture.balances, { kind: "failed" }]);
 });
@@ -401,8 +409,9 @@ describe("promote and the end of the archive (R94)", () => {
     await fixture.write({ key: "late", value: "1" });
     expect((await fixture.kvorum("standby")).out).toMatch(/the archive ended at 2020-.*silent for \d+ s/);
     expect((await fixture.kvorum("doctor")).out).toMatch(/^warning +standby: .*silent/m);
-    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(1, "the archive has later ones"));
-    expect(fixture.cluster.put("mine")).toMatchObject({ code: "standby" });
+    const { cluster } = fixture;
+    const promoted = cluster.wait("promote", (done) => cluster.any.services.standby.promote({}, 9_000, done));
+    expect([promoted, cluster.put("mine")]).toMatchObject([{ code: "conflict" }, { code: "standby" }]);
     expect(await fixture.kvorum("promote --yes --force")).toMatchObject(failure(0, "later writes are lost"));
   });
 
@@ -415,70 +424,16 @@ describe("promote and the end of the archive (R94)", () => {
     fixture.cluster.clock.advance(11_000);
     await fixture.write({ key: "late", value: "1" });
     expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(1, "is encrypted: pass its key"));
-    expect(await fixture.kvorum(`promote --yes ${flag}`)).toMatchObject(failure(1, "has later ones"));
   });
 
-  it("does not drop a keyspace whose keys are only in its base", async () => {
-    const fixture = await abandoned();
-    fixture.archive.keyspace("users");
-    await fixture.archive.base("users", [{ key: "u", value: "1" }], fixture.time + 1);
-    await fixture.segment();
-    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(1, "the archive has later ones"));
-  });
-
-  it("over HTTP too, needs force after a recent write of the primary, unless until covers it", async () => {
-    const fixture = await Fixture.open();
-    const { cluster } = fixture;
-    const time = cluster.clock.wallMicros() + 3_600_000_000;
-    fixture.time = time;
-    await fixture.write({ key: "recent", value: "1" });
-    await fixture.follow();
-    const { position } = JSON.parse((await fixture.kvorum("standby --json")).out);
-    const { standby } = cluster.any.services;
-    const ends = { end: fixture.time, restorable_end: fixture.time, last_write: time + 1, read_age_ms: 0 };
-    const report = { follower: position.follower, archive: { location: join(fixture.folder, "a"), ...ends } };
-    cluster.wait("contact", (done) => standby.contact(report, 9_000, done));
-    for (const request of [{}, { until: time }])
-      expect(cluster.wait("promote", (done) => standby.promote(request, 9_000, done))).toMatchObject({
-        code: "conflict",
-      });
-    cluster.clock.advance(11_000);
-    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(0, "has not written for 15 s"));
-    expect(cluster.put("mine")).toMatchObject({ kind: "put" });
-  });
-
-  it("takes no delete for a write of the primary, because it may be an expiry", async () => {
-    const fixture = await Fixture.open();
-    await fixture.write({ key: "a" });
-    const archive = await openArchive(fixture.archive.store);
-    for await (const _ of archive.transactions(start, fixture.time));
-    expect(archive.lastWriteMicros).toBe(start + 1);
-  });
-
-  it("needs no replayer if only the archive's time has advanced", async () => {
-    const fixture = await abandoned();
-    await fixture.segment();
-    const { code, out, err } = await fixture.kvorum("promote --yes --json");
-    expect([code, err]).toEqual([0, expect.stringContaining("the archive has no writes after")]);
-    expect(JSON.parse(out)).not.toHaveProperty("warning");
-  });
-
-  it("needs --force if the store is gone too, and finds it where --archive says", async () => {
+  it("needs --force if the store is gone too, and looks where --archive says", async () => {
     const fixture = await abandoned();
     await fixture.write({ key: "late", value: "1" });
     renameSync(join(fixture.folder, "a"), join(fixture.folder, "b"));
-    expect(await fixture.kvorum("promote --yes --archive DIR/b")).toMatchObject(failure(1, "later ones"));
     expect(await fixture.kvorum("promote --yes --archive DIR/c")).toMatchObject(
-      failure(1, "holds no archive"),
+      failure(1, "/c holds no archive"),
     );
-    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(1, "may still write"));
+    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(1, "/a holds no archive"));
     expect(fixture.cluster.put("mine")).toMatchObject({ code: "standby" });
-  });
-
-  it("needs --force if the archive ends in a gap that no replayer can pass", async () => {
-    const fixture = await abandoned();
-    fixture.archive.keyspace("users");
-    await fixture.write({ key: "late", value: "1" });
-    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(1, "in a gap"));
   });
 });

@@ -49,7 +49,7 @@ export const errorTexts: Readonly<Record<Code, string>> = {
   idempotency_conflict:
     "The `Idempotency-Key` was already used for a different request. With `committed: true`, that request has certainly committed. Use a new key for each piece of work.",
   standby:
-    "The cluster is a standby: it serves reads, but accepts no writes. Send the write to the primary cluster, or promote this one with `kvorum promote`.",
+    "The cluster is a standby: it accepts no writes. Send the write to the primary cluster, or promote this one with `kvorum promote`.",
   too_busy:
     "Too many requests or bytes are in flight; `rejected_by` names the limit. This attempt applied nothing, but an earlier one with the same `Idempotency-Key` may have. Retry after `Retry-After`, with exponential backoff.",
   rate_limited:

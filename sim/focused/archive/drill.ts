@@ -260,7 +260,7 @@ export class Drill {
     try {
       // The operator wrongly declares that the primary has stopped, so that a promotion can meet any replay.
       const { cluster } = this.#standby.environmentFor(this.#operator);
-      await promoteStandby(cluster, false, Number.MAX_SAFE_INTEGER);
+      await promoteStandby(cluster, { until: 1 });
     } catch (error) {
       if (error instanceof BackupError) return undefined;
       throw error;

@@ -1,6 +1,6 @@
 import type { RangeDeleteIntent, RangeDeleteOutcome, ScanOutcome } from "#router/routing";
 import { invariant } from "#runtime";
-import { authoriseRange } from "../../auth/access.ts";
+import { allows, authoriseRange } from "../../auth/access.ts";
 import { negotiate, requireType } from "../../request/accept.ts";
 import { readAttribution } from "../../request/attribution.ts";
 import {
@@ -64,7 +64,19 @@ export class ScanHandler {
     const limit = query.take("limit");
     const isAbandoned = (): boolean => exchange.hasClientEnded();
     const freshness = readFreshness(query);
-    const spec = { keyspace, range, level, reverse, keysOnly, timeoutMs, isAbandoned, ...freshness };
+    // A replayer lists the keys that its load must delete (R82).
+    const ignoresLoad = exchange.headers["kvorum-replay"] === "1" && allows(permissions, "admin");
+    const spec = {
+      keyspace,
+      range,
+      level,
+      reverse,
+      keysOnly,
+      timeoutMs,
+      isAbandoned,
+      ignoresLoad,
+      ...freshness,
+    };
     if (asLines) {
       invariant(exchange instanceof ServerExchange, "the fast path takes no scan that streams");
       const options = { ...this.#context, format, isClosing: () => this.#isClosing };

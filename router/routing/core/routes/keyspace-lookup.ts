@@ -11,7 +11,7 @@ interface Rejection {
 }
 
 /** The routes of a keyspace, or the reason why there are none. */
-type Found = KeyspaceRoutes | Rejection;
+export type Found = KeyspaceRoutes | Rejection;
 
 /** While the default keyspace is missing, requests refresh a route table of this age. */
 const refreshAgeMs = 500;

@@ -8,6 +8,7 @@ import {
   snapshotTtlMsMax,
   systemKeyspace,
 } from "#proto";
+import type { LoadGate } from "../../core/admission/load-gate.ts";
 import { awaitShards } from "../../core/calls/await-shard.ts";
 import type { Context, ShardAddress } from "../../core/calls/call.ts";
 import { inFlightFullText, type Requested, type Requester } from "../../core/calls/in-flight.ts";
@@ -51,6 +52,7 @@ export type ListOutcome =
 export interface SnapshotsOptions {
   readonly whyClosed: () => string | undefined;
   readonly keyspaces: KeyspaceLookup;
+  readonly loadGate: LoadGate;
 }
 
 /** An admitted request. Its calls wait for unavailable shards on behalf of its permit (R111). */
@@ -162,6 +164,8 @@ export class Snapshots {
     ownership: CutOwnership,
   ): Procedure<OpenOutcome> {
     const { clock } = this.#context;
+    const { loadGate } = this.#options;
+    yield* loadGate.pass(deadlineMs);
     const found: KeyspaceRoutes[] = [];
     for (const name of keyspaces) found.push(yield* this.#find(name, deadlineMs));
     let addresses: readonly ShardAddress[] = found
@@ -174,6 +178,8 @@ export class Snapshots {
       const outcome = yield* wait<OpenOutcome | Blocked>((done) =>
         opener.add(ttlMs, deadlineMs - clock.nowMs(), done),
       );
+      // A snapshot would keep the incomplete data of a load that has begun meanwhile (R82).
+      if (outcome.kind === "opened") yield* loadGate.pass(deadlineMs);
       if (outcome.kind !== "blocked") return outcome;
       addresses = this.#addressesOf(outcome);
     }

@@ -1,4 +1,4 @@
-import { type Code, equalBytes, type KeyspaceDescriptor, progressEveryMs } from "#proto";
+import { type Code, equalBytes, type KeyspaceDescriptor, progressEveryMs, systemKeyspace } from "#proto";
 import type { Context } from "../../core/calls/call.ts";
 import { originOf } from "../../core/routes/origin.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
@@ -154,6 +154,13 @@ export class Watches {
     if (!equalBytes(token.selection, selection.fingerprint)) return badToken;
     // Its revisions prove nothing: nodes that the recovery left behind may have issued later ones.
     return origin === undefined && descriptor.recoveredMicros !== undefined ? otherHistory : token;
+  }
+
+  /** Ends all watches but those of the internal keyspace. */
+  interrupt(detail: string): void {
+    for (const [{ descriptor }, { watches }] of [...this.#keyspaces])
+      if (descriptor.name !== systemKeyspace)
+        for (const watch of [...watches]) watch.fail("unavailable", detail);
   }
 
   close(detail: string): void {

@@ -1,5 +1,13 @@
-import { type ApiType, type Code, primaryQuietMs, standbyPositionKey, systemKeyspace } from "#proto";
+import {
+  type ApiType,
+  type Code,
+  promotionObstacle,
+  standbyLoadingText,
+  standbyPositionKey,
+  systemKeyspace,
+} from "#proto";
 import type { Cancel, Random } from "#runtime";
+import { positionIn } from "../../core/admission/load-gate.ts";
 import type { AdminOutcome } from "../../core/calls/admin-call.ts";
 import type { Failure } from "../../core/outcome.ts";
 import {
@@ -39,6 +47,7 @@ export interface StandbyChanges {
 export interface StandbyOptions extends LeaseBackend {
   readonly random: Random;
   readonly cache: Pick<RouteCache, "isStandby" | "isClusterClosed" | "keyspace" | "onChange" | "refresh">;
+  readonly interruptWatches: (detail: string) => void;
 }
 
 /** What request handlers use. */
@@ -55,7 +64,7 @@ export interface StandbyGauges {
   readonly contact: Status["contact"];
 }
 
-/** How often a standby's routers read the position for their metrics. */
+/** How often a standby's routers read the position for their metrics and open watches. */
 const sampleEveryMs = 2_000;
 const contactReadMsMax = 1_000;
 
@@ -222,14 +231,13 @@ export class Standby {
   }
 
   /** Replaces the position, so that no transaction of the replayer can commit afterwards. */
-  *#markPromoted(calls: Calls, { force = false, until = 0 }: ApiType<"Promotion">): Procedure<Status> {
+  *#markPromoted(calls: Calls, { force = false, until }: ApiType<"Promotion">): Procedure<Status> {
     const status = yield* this.#status(calls);
     const { state, serial } = status;
     if (serial === 0) throw rejection("conflict", notStandbyText);
     if (state === "primary" || state === "promoting") return status;
-    const writeMicros = status.contact?.archive.last_write ?? 0;
-    const isInUse = writeMicros > until && status.time - writeMicros < primaryQuietMs * 1_000;
-    if (state === "following" && isInUse && !force) throw rejection("conflict", writingText);
+    const obstacle = state === "following" && !force ? promotionObstacle(status, until) : undefined;
+    if (obstacle !== undefined) throw rejection("conflict", `${obstacle}; or promote it anyway with force`);
     for (let { revision, position } = status; ; { revision, position } = yield* this.#readPosition(calls)) {
       if (position !== undefined && position.serial > serial) throw rejection("conflict", movedText);
       const current = position?.serial === serial ? position : undefined;
@@ -246,16 +254,10 @@ export class Standby {
     }
   }
 
-  /** A recovery keeps each shard up to another point, so an earlier position is that of a load's start. */
   *#readPosition(calls: Calls): Procedure<PositionRow> {
     const row = yield* calls.read(standbyPositionKey);
     if (row === undefined) return noPosition;
-    const { revision } = row;
-    const position = JSON.parse(Buffer.from(row.value).toString()) as Position;
-    const recoveredMicros = this.#options.cache.keyspace(systemKeyspace)?.descriptor.recoveredMicros ?? 0;
-    if (revision >= recoveredMicros || position.phase === "promoted") return { revision, position };
-    const { time: _, beyond: __, load: ___, ...identity } = position;
-    return { revision, position: { ...identity, phase: "loading" } };
+    return { revision: row.revision, position: positionIn(row, this.#options.cache) };
   }
 
   #sample(): void {
@@ -269,12 +271,12 @@ export class Standby {
   *#readSample(calls: Calls): Procedure<void> {
     const { position } = yield* this.#readPosition(calls);
     this.#sampled = position;
+    if (position?.phase === "loading") this.#options.interruptWatches(standbyLoadingText);
     this.#sampledContact = yield* this.#readContact(calls, position);
   }
 }
 
 const notStandbyText = "this cluster is not a standby";
-const writingText = `the primary has written within the last ${primaryQuietMs / 1_000} s: stop its writes and wait, or accept two writable clusters with force`;
 const movedText = "the standby's position has changed";
 const loadingText =
   "the standby is loading, so its data is no state of the source: wait, or promote it anyway with force";
