@@ -8,6 +8,7 @@ describe("R82: a standby that is loading", () => {
   const cluster = new TokenCluster("range", 1, 1);
   const loading = expect.stringContaining(standbyLoadingText);
   const rejected = { status: 503, body: { code: "unavailable", retryable: true, detail: loading } };
+  const lease = "3f6c1b9e-7a42-d0c5-91e8-5b2a6f04c7d3";
   let ports: Ports;
   let snapshot = "";
   let revision = 0;
@@ -16,7 +17,7 @@ describe("R82: a standby that is loading", () => {
     const position = { id: "p", serial: 1, phase, time: 1 };
     const changes = [{ keyspace: "default", key: "a", value: "1" }];
     const body = { revision, position, changes };
-    revision = Number((await cluster.send("root", "POST /v1/admin/standby/changes", body)).body["revision"]);
+    revision = JSON.parse((await cluster.send("root", "POST /v1/admin/standby/changes", body)).text).revision;
   }
   const fetched = (url: string): Promise<Response> =>
     cluster.settled(fetch(url, { headers: { authorization: "Bearer root" } }));
@@ -25,7 +26,7 @@ describe("R82: a standby that is loading", () => {
     ports = await cluster.listenAll();
     await cluster.send("root", "PUT /v1/admin/standby?timeout=30s", {});
     await enter("following");
-    snapshot = String((await cluster.send("root", "POST /v1/snapshots", { ttl: "1h" })).body["id"]);
+    snapshot = JSON.parse((await cluster.send("root", "POST /v1/snapshots", { ttl: "1h" })).text).id;
     await enter("loading");
   });
   afterAll(() => cluster.close());
@@ -44,6 +45,7 @@ describe("R82: a standby that is loading", () => {
     ["GET /v1/backup"],
     ["POST /v1/txn", { then: [{ get: { key: "a" } }] }],
     ["POST /v1/txn", { if: [{ key: "a", exists: true }] }],
+    ["POST /v1/txn", { if: [{ lease }], else: [{ get: { key: "a" } }] }],
     ["POST /v1/batch", { ops: [{ get: { key: "a" } }, { get: { key: "b" } }] }],
     ["POST /v1/snapshots", {}],
   ])("rejects %s with a retryable error", async (line, body) => {

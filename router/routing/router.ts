@@ -15,7 +15,12 @@ import { type GatedRequest, LoadGate } from "./core/admission/load-gate.ts";
 import { beforeWindow, checkPast } from "./core/admission/past-window.ts";
 import { type Patience, ReadAdmission, type ReadPermit, subjectOf } from "./core/admission/read-admission.ts";
 import { sizeLimitFailure } from "./core/admission/size-gate.ts";
-import { fenceFailure, isForeignWrite, standbyFailure } from "./core/admission/standby-gate.ts";
+import {
+  advancesPosition,
+  fenceFailure,
+  isForeignWrite,
+  standbyFailure,
+} from "./core/admission/standby-gate.ts";
 import { type Admin, AdminCall, type AdminOutcome } from "./core/calls/admin-call.ts";
 import { shardAwaiter } from "./core/calls/await-shard.ts";
 import type { Context } from "./core/calls/call.ts";
@@ -289,6 +294,7 @@ export class Router {
       keyspace: names[0] ?? intent.keyspace,
       timeoutMs: intent.timeoutMs,
       requester: intent.requester,
+      ignoresLoad: advancesPosition(intent.txn) || names.every((name) => name === systemKeyspace),
     };
     this.#admit(first, bytes, reject, (keyspace, timeoutMs, permit) => {
       this.transactions.run({ intent, names, keyspace, timeoutMs, permit, maySpan, done });

@@ -12,7 +12,7 @@ const readMsMax = 10_000;
 
 export interface GatedRequest {
   readonly keyspace: string;
-  /** The request is a part of the load or of a promotion, so a standby serves it while it is loading. */
+  /** Whether a standby that is loading serves it. Default: only in the internal keyspace. */
   readonly ignoresLoad?: boolean;
 }
 
@@ -42,7 +42,7 @@ export class LoadGate {
   }
 
   appliesTo({ keyspace, ignoresLoad }: GatedRequest): boolean {
-    return this.#routes.isStandby && keyspace !== systemKeyspace && ignoresLoad !== true;
+    return this.#routes.isStandby && !(ignoresLoad ?? keyspace === systemKeyspace);
   }
 
   /** @throws ProcedureFailure if the cluster is a standby that is loading, or whose position is unknown */
