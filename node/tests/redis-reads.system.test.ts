@@ -16,6 +16,8 @@ async function withWrites(command: string, before: (key: string) => readonly Txn
   const read = router.read.bind(router);
   const queue: (() => void)[] = [];
   const spy = vi.spyOn(router, "read").mockImplementation((intent, done) => {
+    // A standby reads its position within each read.
+    if (intent.keyspace === "_system") return read(intent, done);
     const start = (): void =>
       cluster.begin(of(...before(`${Buffer.from(intent.key)}`)), {}, () =>
         read(intent, (outcome) => {

@@ -68,7 +68,7 @@ describe("R82: a standby that is loading", () => {
       expect(await reply(command)).toMatch(/^-CLUSTERDOWN this standby is loading/);
   });
 
-  it("rejects writes as every standby does, and lets only an administrator's replayer list keys", async () => {
+  it("rejects writes as a standby, and lets only an administrator's replayer list keys", async () => {
     expect((await cluster.send("root", "PUT /v1/kv/a", {})).status).toBe(423);
     const replay = { "kvorum-replay": "1" };
     const writer = await cluster.create("writer", [{ role: "write" }]);
