@@ -219,7 +219,7 @@ it("an adapter takes a client or addresses instead of options", async () => {
   const urls = ["", "/other"].map(
     (path) => `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`,
   );
-  for (const argument of [urls, urls.join(), { url: urls[0] }]) {
+  for (const argument of [urls, urls.join(), { url: urls[0] ?? "" }]) {
     expect(await new KeyvKvorum(argument).get("a")).toBe("1");
   }
 });

@@ -1,6 +1,6 @@
 /** Where the claim of a caller's idempotency key lies, what it costs, and what it waits for (R70). */
 import { describe, expect, it } from "vitest";
-import { type CommitStep, noBytes } from "#proto";
+import { type CommitStep, encodeCommitStep, noBytes } from "#proto";
 import type { TxnIntent, TxnRequest } from "#router/routing";
 import { add, bytes, of, TxnCluster } from "../testing/txn-cluster.ts";
 
@@ -101,6 +101,27 @@ describe("R70: a claim", () => {
     cluster.until("the keyed transaction has ended", () => outcomes.length > 0);
     expect(outcomes).toMatchObject([{ code: "unavailable", outcome: "not_applied" }]);
     expect(cluster.values("a")).toEqual(["10"]);
+  });
+
+  it("R132: keeps the key, the ids and the bytes under which version 12 stores it", () => {
+    const cluster = new TxnCluster();
+    const { sender } = cluster.front.router.transactions;
+    const send = sender.send.bind(sender);
+    const stored: unknown[] = [];
+    sender.send = (target, step, timeoutMs, done, identity) => {
+      if (step.kind === "decide") {
+        const fixed = { ...step, txnId: "t", ticket: 2, priority: 3 };
+        stored.push(identity?.id, Buffer.from(encodeCommitStep(fixed)).toString("hex"));
+      }
+      send(target, step, timeoutMs, done, identity);
+    };
+    expect(cluster.execute(of(add("a")), keyed("order", "a", "attempt"))).toMatchObject(fresh);
+    expect(stored).toMatchInlineSnapshot(`
+      [
+        "order 023134883926803307664987458339",
+        "dc001202a1740203c2c40b9390919404c4016101c0909091009095c300c000c090000093a0a0cdffff00c2d926617474656d70742030323238353932353430383633343831333638323830353636343935363294c40d6133656562376539366535396391d9246f72646572203033363033353539363131383730393030343532363730363938373034320bce6606ad7c",
+      ]
+    `);
   });
 
   it("follows its key through a split and a merge", () => {

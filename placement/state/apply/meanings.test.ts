@@ -34,7 +34,8 @@ class Fixture extends MachineFixture {
     const bounds = [Uint8Array.of(), ...inner, Uint8Array.of()];
     const layout = { partition: "range", slots: 0, replicas: 1, bounds } as const;
     const placements = Array.from({ length: shards }, () => [1]);
-    this.apply({ name: "keyspace.create", keyspace: "k", ...layout, placements, historyMs, reason: "" });
+    const history = historyMs === undefined ? {} : { historyMs };
+    this.apply({ name: "keyspace.create", keyspace: "k", ...layout, ...history, placements, reason: "" });
   }
 }
 
