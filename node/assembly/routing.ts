@@ -58,7 +58,6 @@ export function assembleRouting(parts: RoutingParts): Routing {
     ...shared,
     ...(nodeId === undefined ? {} : { self: nodeId }),
     cache: routes,
-    clusterVersion,
     barrier: barrier.reason,
     onAttempt: parts.wake,
     lastSeenMs: (node) => mesh.lastSeenMs(addressOf(node)),

@@ -102,7 +102,7 @@ describe("the key history of a keyspace (R77)", () => {
     const before = starts();
     const { clock, random, front } = cluster;
     const parts = { clock, random, logger: silentLogger, rpc: front.rpc, cache: front.routes };
-    const late = new Router({ ...parts, clusterVersion: () => 5, lastSeenMs: () => undefined });
+    const late = new Router({ ...parts, lastSeenMs: () => undefined });
     const intent = { keyspace: "default", txn: of(add("a"), add("z")), timeoutMs: 5_000 };
     expect(cluster.wait("the transaction", (done) => late.execute(intent, done))).toMatchObject({
       kind: "applied",

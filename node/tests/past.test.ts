@@ -23,7 +23,7 @@ function textOf(outcome: ReadOutcome): string {
 class Cluster extends TxnCluster {
   constructor(partition: "hash" | "range" = "range", shards?: number) {
     super(partition, shards);
-    this.until("the version", () => this.front.router.clusterVersion() >= 6);
+    this.until("the version", () => this.front.clusterVersion() >= 6);
     this.setHistory(hourMs);
     this.run(100);
   }

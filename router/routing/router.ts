@@ -3,7 +3,6 @@ import {
   type Code,
   type GroupId,
   type NodeId,
-  previousClusterVersion,
   standbyPositionKey,
   systemKeyspace,
   type TxnResolver,
@@ -91,8 +90,6 @@ export interface RouterOptions {
   /** This process's node; absent in a stateless router. */
   readonly self?: NodeId;
   readonly limits?: RouterLimits;
-  /** The cluster version, which limits what may be sent to shards (R11). Default: the previous release's. */
-  readonly clusterVersion?: () => number;
   /** Why no request for data is served, while the process is behind the upgrade barrier (R141). */
   readonly barrier?: () => string | undefined;
   /** When a node's last packet arrived, in monotonic ms. A node that still sends is slow, not down (R42). */
@@ -136,7 +133,6 @@ export interface DumpIntent extends PartIntent {
 export class Router {
   readonly stats: RouterStats = new RouterStats();
   readonly load: RouterLoad = { isSaturated: false, routedOperations: 0 };
-  readonly clusterVersion: () => number;
   readonly snapshots: Snapshots;
   readonly transactions: Transactions;
   /** Scans and listings pass it within this router, and batches before they call it (R90). */
@@ -159,7 +155,6 @@ export class Router {
 
   constructor(options: RouterOptions) {
     const { clock, random, logger, rpc, cache } = options;
-    this.clusterVersion = options.clusterVersion ?? (() => previousClusterVersion);
     this.traffic = new KeyTraffic(random.fork("traffic"));
     this.largeReads = new ReadAdmission(clock, this.stats);
     this.context = {
@@ -181,7 +176,6 @@ export class Router {
       ended: { current: undefined },
       clocks: new ObservedClocks(() => this.context),
       awaitShard: shardAwaiter(() => this.context),
-      clusterVersion: this.clusterVersion,
       self: options.self,
     };
     this.#watches = new Watches(this.context);

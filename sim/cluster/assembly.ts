@@ -81,6 +81,7 @@ export interface NodeProcess extends RouterProcess {
   readonly settings: Settings;
   readonly host: GroupHost;
   readonly shards: ShardService;
+  clusterVersion(): number;
   noteDamage(reason: string): void;
   /** Stops the replicas of a damaged store at once (R104). */
   withdraw(): void;

@@ -78,6 +78,7 @@ export const productAssembly: Assembly = {
             get settings() {
               return node.settings;
             },
+            clusterVersion: node.clusterVersion,
             placement: () => viewOf(node.placement.model),
             noteDamage: (reason) => node.noteDamage(reason),
             withdraw: () => node.withdraw(),

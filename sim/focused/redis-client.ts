@@ -76,7 +76,6 @@ export class RedisClient {
     const shared = {
       clock,
       random: this.#random,
-      clusterVersion: router.clusterVersion,
       limits: () => ({ maxValueBytes: 2 ** 20, maxInflightBytes: 2 ** 28 }),
       databases,
       cachePeers: services.cachePeers,

@@ -78,7 +78,7 @@ export async function arrange(
         admin.moveReplica(id, { from, to: failing[i]?.name ?? "" }),
       );
   await run.until("the cluster version rises", 30_000, () =>
-    stable.every(({ process }) => process?.router.clusterVersion() === supportedClusterVersion)
+    stable.every(({ process }) => process?.clusterVersion() === supportedClusterVersion)
       ? undefined
       : "a node lacks it",
   );

@@ -91,7 +91,6 @@ export interface Context {
   readonly ended: EndedCall;
   readonly clocks: ShardClocks;
   readonly awaitShard: AwaitShard;
-  readonly clusterVersion: () => number;
   /** This process's node; undefined in a stateless router. */
   readonly self: NodeId | undefined;
 }
