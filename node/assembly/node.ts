@@ -332,7 +332,6 @@ export class AssembledNode {
         },
         onClusterVersion: (clusterVersion) => {
           this.#followBarrier();
-          this.shards.clusterVersionChanged();
           writeIdentity(this.engine, { ...this.#identity, clusterVersion }, (error) => {
             if (error !== undefined) this.#fatal(error);
           });

@@ -298,11 +298,6 @@ export class ShardService implements StateMachineFactory {
     this.#versionKeeper.setKeyspaces(keyspaces);
   }
 
-  /** Call after the cluster version has risen, so that limits of key history that waited are proposed. */
-  clusterVersionChanged(): void {
-    this.#versionKeeper.checkAll();
-  }
-
   /** Lets leaders settle the transactions of failed coordinators through the node's router. */
   setResolver(resolver: TxnResolver): void {
     this.locking.settler.resolver = resolver;

@@ -54,21 +54,21 @@ export class VersionKeeper {
       commandFor: (machine) => this.#trimCommand(machine),
       onIdle: (group) => this.check(group),
     });
-    this.#checkTimer = new EarliestTimer(context.clock, () => this.checkAll());
+    this.#checkTimer = new EarliestTimer(context.clock, () => this.#checkAll());
   }
 
   setKeyspaces(keyspaces: readonly KeyspaceDescriptor[]): void {
     const before = this.#keyspaces;
     this.#keyspaces = new Map(keyspaces.map((keyspace) => [keyspace.id, keyspace]));
     if (keyspaces.some((keyspace) => serialOf(keyspace) !== serialOf(before.get(keyspace.id))))
-      this.checkAll();
+      this.#checkAll();
   }
 
   /** @param bytes - undefined until the node has received the settings */
   setKeepBytes(bytes: number | undefined): void {
     if (bytes === this.#keepBytes) return;
     this.#keepBytes = bytes;
-    this.checkAll();
+    this.#checkAll();
   }
 
   /** Call after a shard's leader or its `VersionTable` has changed. It proposes nothing in this turn. */
@@ -95,7 +95,7 @@ export class VersionKeeper {
     this.#checkTimer.close();
   }
 
-  checkAll(): void {
+  #checkAll(): void {
     for (const group of this.#shards.led()) this.check(group);
   }
 
