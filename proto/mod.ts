@@ -385,7 +385,6 @@ export {
   txnOpsMax,
 } from "./log/txn.ts";
 export {
-  type BranchFailure,
   decodeTxnResponse,
   encodeTxnResponse,
   type IdempotencyRejection,
@@ -452,7 +451,6 @@ export {
   reportReplyCodec,
   type ShardClocks,
   type ShardRates,
-  type Slowness,
   type SplitHint,
   temperatureOf,
 } from "./placement/reports.ts";
@@ -662,7 +660,7 @@ export {
   type Settings,
   valueBytesMax,
 } from "./settings.ts";
-export { type SizeLimit, sizeLimitBytesMin } from "./size-limit.ts";
+export { sizeLimitBytesMin } from "./size-limit.ts";
 export {
   advancingText,
   isWriteOp,

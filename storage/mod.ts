@@ -22,8 +22,6 @@ export {
   type Batch,
   type Caches,
   type CacheUsage,
-  type CursorDone,
-  type CursorPage,
   type DiskSpace,
   type Engine,
   type Erased,

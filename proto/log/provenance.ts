@@ -91,14 +91,11 @@ export function commitTimeFields(commitMicros: number | undefined): readonly unk
 }
 
 /**
- * @param read - by default without a limit: a home's choice is above its clock, which may be at
- *   `timeMicrosMax`, and the shards must be able to read what they have stored or proposed (R12)
+ * The time has no limit: a home's choice is above its clock, which may be at `timeMicrosMax`, and the shards
+ * must be able to read what they have stored or proposed (R12).
  * @throws ProtocolError
  */
-export function readCommitTime(
-  f: FieldReader,
-  read = (from: FieldReader): number => from.integer(),
-): { commitMicros?: number } {
-  const commitMicros = f.optional(read);
+export function readCommitTime(f: FieldReader): { commitMicros?: number } {
+  const commitMicros = f.optional((r) => r.integer());
   return commitMicros === undefined ? {} : { commitMicros };
 }

@@ -13,7 +13,6 @@ export {
   readMessages as readRaftMessages,
   writeMessage as writeRaftMessage,
 } from "./io/wire.ts";
-export type { Slowness } from "./liveness/slow-node.ts";
 export { appliedRow, appliedValue, hardStateRow, hardStateValue } from "./log/rows.ts";
 export {
   deleteLeftovers,

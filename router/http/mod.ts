@@ -14,7 +14,6 @@ export {
   authoriseRange,
   fullPermissions,
   type Permissions,
-  type Principal,
   parseTokenFile,
   permissionsWithin,
   type TokenRule,

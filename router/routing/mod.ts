@@ -13,7 +13,7 @@ export {
   serverActor,
 } from "./access/audit/audit-log.ts";
 export { type AuditFields, auditTarget } from "./access/audit/text.ts";
-export type { Account, AccountedRequest, Principal, Usage } from "./access/tenants/account.ts";
+export type { Account, AccountedRequest, Principal } from "./access/tenants/account.ts";
 export { Accounts } from "./access/tenants/accounts.ts";
 export { DemandLedger } from "./access/tenants/demand-ledger.ts";
 export type { Work } from "./access/tenants/share.ts";
@@ -50,7 +50,7 @@ export {
 } from "./core/txn.ts";
 export type { InKeyspace, RangeCount, TxnRequest } from "./core/txn-request.ts";
 export { commandOpsMax } from "./data/bulk-writes.ts";
-export type { VersionsIntent, VersionsOutcome, VersionsPage } from "./data/past/listing.ts";
+export type { VersionsIntent, VersionsOutcome } from "./data/past/listing.ts";
 export type { PurgeIntent, PurgeOutcome } from "./data/past/purge.ts";
 export { Contributions } from "./data/scan/contributions.ts";
 export type { CountIntent, CountOutcome, CountPart } from "./data/scan/count.ts";

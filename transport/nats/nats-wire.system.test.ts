@@ -63,14 +63,10 @@ describe("NATS", () => {
     await wire.close();
   });
 
-  it("the first connect stops at its timeout or when aborted", async () => {
+  it("the first connect stops at its timeout", async () => {
     const servers = [`nats://127.0.0.1:${await freePorts(1)}`];
     const options = { servers, name: "alone", logger: silentLogger };
     await expect(new NatsDialer({ ...options, timeoutMs: 150 }).connect()).rejects.toThrow("no connection");
-    const stop = new AbortController();
-    const connecting = new NatsDialer({ ...options, signal: stop.signal }).connect();
-    stop.abort();
-    await expect(connecting).rejects.toThrow("no connection");
   });
 
   it("R28: a subscriber that stops reading its socket does not stall others", async () => {

@@ -19,10 +19,8 @@ export interface NatsOptions extends NatsAccess {
   /** Shown in the server's monitoring. */
   readonly name: string;
   readonly logger: Logger;
-  /** How long to retry the first connect. By default it is retried until `signal` aborts. */
+  /** How long to retry the first connect. By default it is retried without limit. */
   readonly timeoutMs?: number;
-  /** Aborts the first connect. */
-  readonly signal?: AbortSignal;
   /** Called for each publish or subscription that the server's permissions deny. */
   readonly onDenied?: (denial: Denial) => void;
 }
@@ -51,7 +49,7 @@ export class NatsDialer {
 
   /**
    * Opens a new connection, to `preferred` if that responds. The first connect is retried until it succeeds,
-   * is aborted, times out or fails permanently. After that, the client reconnects without limit.
+   * times out or fails permanently. After that, the client reconnects without limit.
    * @throws Error with a one-line reason
    */
   async connect(preferred?: string): Promise<ServerWire> {
@@ -88,21 +86,20 @@ function responds(server: string, { tls }: NatsAccess): Promise<boolean> {
 }
 
 async function connectToAny(client: ConnectionOptions, options: NatsOptions): Promise<ServerWire> {
-  const { servers, logger, signal } = options;
+  const { servers, logger } = options;
   const deadlineMs = performance.now() + (options.timeoutMs ?? Number.POSITIVE_INFINITY);
   for (let tries = 1; ; tries++) {
     try {
-      signal?.throwIfAborted();
       return await wireOf(await connect(client), options);
     } catch (error) {
       const permanent = permanentFailureOf(error, options);
-      const isExpired = signal?.aborted === true || performance.now() + retryEveryMs >= deadlineMs;
+      const isExpired = performance.now() + retryEveryMs >= deadlineMs;
       const reason = permanent ?? transientFailureOf(error, options);
       if (permanent !== undefined || isExpired)
         throw new Error(`no connection to NATS at ${servers.join(", ")}: ${reason}`, { cause: error });
       if (tries === 1) logger.warn({ err: error, servers, reason }, "NATS is not reachable yet; retrying");
     }
-    await delay(retryEveryMs, undefined, signal === undefined ? {} : { signal }).catch(() => undefined);
+    await delay(retryEveryMs);
   }
 }
 

@@ -13,8 +13,6 @@ export interface NatsServerOptions {
   readonly storeDir?: string;
   /** The server's `max_pending`: it disconnects a slow consumer beyond this backlog. Defaults to 256 MiB. */
   readonly maxPendingBytes?: number;
-  /** Largest message; the server's default is 1 MiB. */
-  readonly maxPayloadBytes?: number;
   /** Additional configuration, such as TLS and authorization. By default every local process may connect. */
   readonly configuration?: string;
 }
@@ -98,7 +96,6 @@ function configuration(directory: string, options: NatsServerOptions): string {
     'write_deadline: "1s"',
     `log_file: ${JSON.stringify(join(directory, "nats-server.log"))}`,
   ];
-  if (options.maxPayloadBytes !== undefined) lines.push(`max_payload: ${options.maxPayloadBytes}`);
   if (options.configuration !== undefined) lines.push(options.configuration);
   return `${lines.join("\n")}\n`;
 }

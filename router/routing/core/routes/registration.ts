@@ -27,7 +27,6 @@ export interface RegistrationOptions {
   readonly onSettings: (settings: VersionedSettings) => void;
   /** Called on every response (R11). */
   readonly onClusterVersion?: (version: number) => void;
-  readonly settingsVersion?: number;
 }
 
 /**
@@ -36,7 +35,7 @@ export interface RegistrationOptions {
  */
 export class Registration {
   readonly #options: RegistrationOptions;
-  #settingsVersion: number;
+  #settingsVersion = 0;
   #rotation = 0;
   #closed = false;
   #isInFlight = false;
@@ -46,7 +45,6 @@ export class Registration {
 
   constructor(options: RegistrationOptions) {
     this.#options = options;
-    this.#settingsVersion = options.settingsVersion ?? 0;
   }
 
   start(): void {
