@@ -91,8 +91,7 @@ export function sumSamples(
   boundsMs: readonly number[],
   options: { readonly withResources?: boolean } = {},
 ): ApiType<"ActivitySample">[] {
-  const byTime = new Map<number, ActivitySample[]>();
-  for (const sample of samples) byTime.set(sample.atMs, [...(byTime.get(sample.atMs) ?? []), sample]);
+  const byTime = Map.groupBy(samples, ({ atMs }) => atMs);
   return [...byTime]
     .sort(([a], [b]) => a - b)
     .map(([atMs, parts]) => {

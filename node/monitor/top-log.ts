@@ -112,8 +112,7 @@ function keyRates(intervals: readonly Interval[], perS: number): Omit<TopReport,
     const variance = weight * (weight - 1) * perS ** 2;
     totals.sampleVariance = Math.max(totals.sampleVariance, variance);
     for (const { id, isWrite } of samples) {
-      const rate = byId.get(id) ?? { id, reads: 0, writes: 0, variance: 0 };
-      byId.set(id, rate);
+      const rate = byId.getOrInsert(id, { id, reads: 0, writes: 0, variance: 0 });
       rate.variance += variance;
       for (const sum of [rate, totals]) sum[isWrite ? "writes" : "reads"] += weight * perS;
     }

@@ -72,8 +72,7 @@ function hottestOf(reports: readonly TopReport[]): HotKey[] {
   const byId = new Map<string, { reads: number; writes: number; variance: number; omitted: number }>();
   for (const { keys, omittedRate } of reports)
     for (const { id, reads, writes, variance } of keys) {
-      const sum = byId.get(id) ?? { reads: 0, writes: 0, variance: unseen, omitted: allOmitted };
-      byId.set(id, sum);
+      const sum = byId.getOrInsert(id, { reads: 0, writes: 0, variance: unseen, omitted: allOmitted });
       sum.reads += reads;
       sum.writes += writes;
       sum.variance += variance;

@@ -259,9 +259,7 @@ export class WriteWaits {
   }
 
   #queueOf(machine: ShardStateMachine): LockQueue<Waiter> {
-    const queue = this.#queues.get(machine) ?? new LockQueue<Waiter>(machine, this.#rows);
-    this.#queues.set(machine, queue);
-    return queue;
+    return this.#queues.getOrInsertComputed(machine, () => new LockQueue<Waiter>(machine, this.#rows));
   }
 
   #waiterOf(write: ContendingWrite, decoded: DecodedWrite): Waiter | undefined {

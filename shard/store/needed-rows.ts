@@ -34,9 +34,7 @@ export class NeededRows implements RowBatch {
 
   /** Notes a row for `preload`. */
   need(family: Family, key: Uint8Array): void {
-    const keys = this.#keys.get(family);
-    if (keys === undefined) this.#keys.set(family, [key]);
-    else keys.push(key);
+    this.#keys.getOrInsert(family, []).push(key);
   }
 
   needValue(keyspace: number, key: Uint8Array): void {

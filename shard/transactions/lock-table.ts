@@ -39,9 +39,8 @@ export class LockTable<H extends Holder> {
     invariant(!this.#holders.has(holder), "a holder takes its locks once");
     this.#holders.add(holder);
     for (const name of keys.keys()) {
-      const others = this.#byKey.get(name);
-      if (others === undefined) this.#byKey.set(name, new Set([holder]));
-      else others.add(holder);
+      const holders = this.#byKey.getOrInsertComputed(name, () => new Set());
+      holders.add(holder);
     }
     if (ranges.length > 0) this.#withRanges = [...this.#withRanges, holder];
   }

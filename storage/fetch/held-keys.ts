@@ -29,9 +29,8 @@ export class HeldKeys {
   }
 
   hold(key: string): void {
-    const held = this.#keys.get(key);
-    if (held === undefined) this.#keys.set(key, { value: missed, holders: 1 });
-    else held.holders += 1;
+    const held = this.#keys.getOrInsert(key, { value: missed, holders: 0 });
+    held.holders += 1;
   }
 
   release(key: string): void {

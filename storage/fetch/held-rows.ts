@@ -55,9 +55,8 @@ export class HeldRows<Holder> {
 
   /** Starts to follow the writes to a key or range. Must precede its read. */
   hold(holder: Holder, read: DiskRead): void {
-    const holding = this.#holdings.get(holder);
-    if (holding === undefined) this.#holdings.set(holder, { reads: [read], bytes: 0 });
-    else holding.reads.push(read);
+    const holding = this.#holdings.getOrInsert(holder, { reads: [], bytes: 0 });
+    holding.reads.push(read);
     if ("key" in read) return this.#keys[read.family].hold(read.key);
     const ranges = this.rangesOf(holder, read.family) ?? new HeldRanges();
     this.#ranges[read.family].set(holder, ranges);

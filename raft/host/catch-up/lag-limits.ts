@@ -58,17 +58,15 @@ export class LagLimits {
     for (const followers of lagging.groups.values()) {
       for (const { node, usesLog, lagBytes, acknowledgedBytes } of followers.values()) {
         if (!usesLog) continue;
-        const sample = samples.get(node) ?? { lagBytes: 0, acknowledgedBytes: 0 };
+        const sample = samples.getOrInsert(node, { lagBytes: 0, acknowledgedBytes: 0 });
         if (lagging.isLag(lagBytes)) sample.lagBytes += lagBytes;
         sample.acknowledgedBytes += acknowledgedBytes;
-        samples.set(node, sample);
       }
     }
     for (const node of this.#rates.keys()) if (!samples.has(node)) this.#rates.delete(node);
     for (const [node, sample] of samples) {
-      const rate = this.#rates.get(node) ?? new FollowerRate(limits);
+      const rate = this.#rates.getOrInsertComputed(node, () => new FollowerRate(limits));
       rate.sample(sample, nowMs);
-      this.#rates.set(node, rate);
     }
   }
 

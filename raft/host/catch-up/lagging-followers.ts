@@ -51,9 +51,8 @@ export class LaggingFollowers {
     if (replica === group.replica || !this.isLag(bytesAfter(group, match))) return;
     const node = group.members.nodeOf(replica);
     if (node === undefined || this.#parts.liveness.suspectedMs(node) > absenceMsMax) return;
-    const followers = this.#groups.get(group) ?? new Map<ReplicaId, LaggingFollower>();
+    const followers = this.#groups.getOrInsertComputed(group, () => new Map());
     if (!followers.has(replica)) followers.set(replica, new LaggingFollower(group, replica, node));
-    this.#groups.set(group, followers);
   }
 
   #update({ progress }: Group, followers: Map<ReplicaId, LaggingFollower>, nowMs: number): void {

@@ -41,10 +41,9 @@ export class ManualCompactions {
   }
 
   request(group: Group, done: CompactDone, to: number = group.log.applied.index): void {
-    const request = this.#requests.get(group) ?? { to: 0, done: [] };
+    const request = this.#requests.getOrInsert(group, { to: 0, done: [] });
     request.to = Math.max(request.to, to);
     request.done.push(done);
-    this.#requests.set(group, request);
     this.#parts.scheduler.schedule();
   }
 

@@ -89,8 +89,7 @@ export class ConfChanges {
       this.#jointSinceMs.delete(group);
       return;
     }
-    const sinceMs = this.#jointSinceMs.get(group) ?? nowMs;
-    this.#jointSinceMs.set(group, sinceMs);
+    const sinceMs = this.#jointSinceMs.getOrInsert(group, nowMs);
     if (core.transferTarget !== 0) return;
     if (!core.conf.voters.includes(group.replica)) return this.#parts.transfers.toVoterOf(group, core.conf);
     if (core.conf.autoLeave || nowMs - sinceMs < jointTimeoutMs) return;

@@ -37,13 +37,11 @@ export class WriteQueue {
 
   /** Joins the queue, after a first conflict. The caller must end the position. */
   take(ranges: readonly KeyRange[]): QueuePosition {
-    let resolve = (): void => {};
+    const { promise: ended, resolve } = Promise.withResolvers<void>();
     let conflicts = 1;
     const position: QueuePosition = {
       ranges,
-      ended: new Promise((done) => {
-        resolve = done;
-      }),
+      ended,
       conflicted: () => {
         conflicts += 1;
         if (conflicts >= conflictsBeforeNotice) this.#notice.post(ranges);

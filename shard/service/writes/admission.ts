@@ -197,8 +197,7 @@ export class AdmissionQueue {
   #trySpend(group: GroupId, bytes: number): boolean {
     const limit = this.#parts.host.writeLimit(group);
     if (limit === undefined) return true;
-    const pace = this.#paces.get(limit.node) ?? new Pace(this.#parts.clock);
-    this.#paces.set(limit.node, pace);
+    const pace = this.#paces.getOrInsertComputed(limit.node, () => new Pace(this.#parts.clock));
     if (!pace.isOpen(limit.bytesPerS)) return false;
     pace.spend(bytes);
     return true;

@@ -12,11 +12,7 @@ export class RejectedWrites {
   readonly #numbers = new WeakMap<Responder, Uint32Array>();
 
   add(responder: Responder, number: number): void {
-    let numbers = this.#numbers.get(responder);
-    if (numbers === undefined) {
-      numbers = new Uint32Array(numbersMax);
-      this.#numbers.set(responder, numbers);
-    }
+    const numbers = this.#numbers.getOrInsertComputed(responder, () => new Uint32Array(numbersMax));
     numbers[number & (numbersMax - 1)] = number;
   }
 

@@ -220,14 +220,11 @@ export class Snapshots {
   #openerOf(unsorted: readonly KeyspaceRoutes[], range: KeyRange, ownership: CutOwnership): SnapshotOpener {
     const keyspaces = [...unsorted].sort((a, b) => a.descriptor.id - b.descriptor.id);
     const scope = `${keyspaces.map(({ descriptor }) => descriptor.id)} ${hexOf(range.start)} ${hexOf(range.end)} ${ownership.backupOf} ${ownership.owner}`;
-    let opener = this.#openers.get(scope);
-    if (opener === undefined) {
+    return this.#openers.getOrInsertComputed(scope, () => {
       const onIdle = (): void => void this.#openers.delete(scope);
       const isClosed = this.#isClosed;
-      opener = new SnapshotOpener(this.#context, { keyspaces, range, ownership, isClosed, onIdle });
-      this.#openers.set(scope, opener);
-    }
-    return opener;
+      return new SnapshotOpener(this.#context, { keyspaces, range, ownership, isClosed, onIdle });
+    });
   }
 
   /** Takes a step in every shard of the snapshot. It skips keyspaces that have been deleted. */

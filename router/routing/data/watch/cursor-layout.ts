@@ -1,11 +1,4 @@
-import {
-  compareBytes,
-  type GroupId,
-  isSameRange,
-  type KeyRange,
-  noBytes,
-  type ShardDescriptor,
-} from "#proto";
+import { compareBytes, isSameRange, type KeyRange, noBytes, type ShardDescriptor } from "#proto";
 import { commonRange, hullOf, isEmptyRange } from "../../core/routes/key-ranges.ts";
 import type { Selection } from "./selection.ts";
 import { type CursorOwner, type CursorStart, ShardCursor } from "./shard-cursor.ts";
@@ -53,8 +46,7 @@ export function divided(
 
 /** Replaces the cursors of a shard by one, once none of them is ahead of the others. */
 export function joined(owner: CursorOwner, cursors: readonly ShardCursor[]): ShardCursor[] {
-  const byShard = new Map<GroupId, ShardCursor[]>();
-  for (const cursor of cursors) byShard.set(cursor.shard, [...(byShard.get(cursor.shard) ?? []), cursor]);
+  const byShard = Map.groupBy(cursors, ({ shard }) => shard);
   return [...byShard].flatMap(([shard, parts]) => {
     const [first] = parts;
     const revision = Math.min(...parts.map(({ upTo }) => upTo));

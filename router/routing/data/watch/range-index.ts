@@ -15,11 +15,9 @@ export class RangeIndex<Item> {
   add(item: Item, ranges: readonly KeyRange[]): void {
     for (const range of ranges) {
       const prefix = latin1Of(coveringPrefix(range));
-      const level = this.#levels.get(prefix.length) ?? new Map<string, Bucket<Item>>();
-      const bucket: Bucket<Item> = level.get(prefix) ?? new Map();
+      const level = this.#levels.getOrInsertComputed(prefix.length, () => new Map());
+      const bucket = level.getOrInsertComputed(prefix, () => new Map());
       bucket.set(item, [...(bucket.get(item) ?? []), range]);
-      level.set(prefix, bucket);
-      this.#levels.set(prefix.length, level);
     }
   }
 

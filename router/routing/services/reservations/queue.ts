@@ -70,10 +70,9 @@ export class ReservationQueue {
     this.#entries.set(id, entry);
     this.#count(request, keys.length);
     for (const key of keys) {
-      const queue = this.#byKey.get(key) ?? [];
+      const queue = this.#byKey.getOrInsert(key, []);
       const ahead = queue.findLastIndex(({ isHolder, startMs }) => isHolder || startMs <= entry.startMs);
       queue.splice(ahead + 1, 0, entry);
-      this.#byKey.set(key, queue);
     }
     if (this.#isNext(entry)) this.#grant(entry, "free");
     else entry.timers.push(clock.after(waitMs, () => this.#leave(entry)));

@@ -46,8 +46,7 @@ export class SharedCache {
 
   set(owner: string, name: string, value: string): void {
     this.delete(owner, name);
-    const share = this.#shares.get(owner) ?? { values: new Map<string, string>(), bytes: 0 };
-    this.#shares.set(owner, share);
+    const share = this.#shares.getOrInsertComputed(owner, () => ({ values: new Map(), bytes: 0 }));
     share.values.set(name, value);
     share.bytes += value.length;
     this.#entries += 1;
