@@ -34,8 +34,8 @@ type Address = string | { readonly href: string };
 export type Addresses = Address | readonly Address[];
 
 /**
- * Options of `new Kvorum`. The addresses, the keyspace and the token have their defaults only if they are left
- * out: `undefined` is rejected, because it usually comes from a failed lookup.
+ * Options of `new Kvorum`. The addresses, the keyspace and the token have their defaults only if they are
+ * left out: `undefined` is rejected, because it usually comes from a failed lookup.
  */
 export interface KvorumOptions {
   /**
@@ -146,7 +146,7 @@ export function optionsOf(argument: Addresses | KvorumOptions | undefined, surpl
   return { ...options, seams: { ...options.seams, warn } };
 }
 
-/** Whichever call happens to need such a callback, its writes are no part of that call's transaction (R67). */
+/** Whichever call happens to need such a callback, its writes are outside that call's transaction (R67). */
 function asOwnCallback<Args extends unknown[], R>(run: (...args: Args) => R): (...args: Args) => R {
   return (...args) => outsideTransaction(() => run(...args));
 }

@@ -99,8 +99,8 @@ describe("rows keep their bytes and their optional fields", () => {
     expect(rows.flat().map(proto.hexOf)).toEqual(hex);
     expect(load(rows)).toEqual(plain(tables.state));
     // These rows vary in length, so an extra field has a meaning.
-    if (["decisions", "keyspace", "keyspace, recovered", "keyspace, auto", "shard, retired"].includes(name))
-      return;
+    const variable = ["decisions", "keyspace", "keyspace, recovered", "keyspace, auto", "shard, retired"];
+    if ([...variable, "keyspace, whole history"].includes(name)) return;
     const [key, value] = rows[0]!;
     expectTolerance(proto.decode(value) as unknown[], required, (bytes) => load([[key, bytes]]));
   });

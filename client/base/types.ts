@@ -113,8 +113,8 @@ export interface Write extends Call, Labelled {
   readonly ttl?: Duration | undefined;
   /**
    * 1 to 128 visible ASCII characters. Of all calls with this key in one keyspace and view, at most one
-   * commits, so pass one to repeat a call safely after a restart. A repeat returns the first result, or throws
-   * an error with the outcome `committed`.
+   * commits, so pass one to repeat a call safely after a restart. A repeat returns the first result, or
+   * throws an error with the outcome `committed`.
    */
   readonly idempotencyKey?: string | undefined;
 }

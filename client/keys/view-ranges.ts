@@ -26,7 +26,7 @@ const besideCollection = [
 
 /**
  * Checks a range of a view that `at("")` has returned.
- * @throws KvorumError `bad_parameter` if the range is open at an end, which only the view's prefix would close
+ * @throws KvorumError `bad_parameter` if the range is open at an end, which only the prefix would close
  */
 export function checkClosed(method: string, { key, prefix, start, end }: Selectors): void {
   if (key !== undefined || prefix?.length || (start?.length && end?.length)) return;
@@ -73,7 +73,7 @@ export async function deleteInView(
 }
 
 /**
- * Reverts changes in a view. One that has the same prefix as a collection needs an action or a narrower range.
+ * Reverts changes in a view. One that has a collection's prefix needs an action or a narrower range.
  * @param keys - the keys of the view
  */
 export async function undoInView(

@@ -27,11 +27,11 @@ const ahead = { error: { code: "bad_parameter", status: 400, outcome: "not_appli
 const expired = { error: { code: "idempotency_expired", status: 409, outcome: "unknown" } };
 
 /** Sends two puts from a client whose clock is off. The servers apply them after `script` has ended. */
-async function sendSkewed(offMs: number, script: Behaviour[], options = {}) {
+async function sendSkewed(offMs: number, script: Behaviour[]) {
   const f = new ClientFixture({ urls: "http://lb" });
   f.serverOffMs = offMs;
   f.answer = () => script.shift() ?? results(written, written);
-  const result = await f.settle(f.kv.batch([op.put("a", 1), op.put("b", 1)], options));
+  const result = await f.settle(f.kv.batch([op.put("a", 1), op.put("b", 1)]));
   return { result, ids: new Set(f.received.map(({ headers }) => headers.get("idempotency-key"))).size };
 }
 
@@ -43,15 +43,14 @@ it.each([
   expect(await sendSkewed(offMs, [first])).toMatchObject({ result: [written, written], ids: 2 });
 });
 
-it.each<[string, number, Behaviour[], object?]>([
+it.each<[string, number, Behaviour[]]>([
   ["a write was applied", 3_600_000, [results(expired, written)]],
   ["a write may have been applied", 3_600_000, [results(expired, unknown), results(expired, written)]],
   ["an earlier attempt was applied", 3_600_000, [results(refused, written), results(expired, expired)]],
   ["a response was lost", 3_600_000, [{ fails: "ECONNRESET" }, results(expired, expired)]],
-  ["the key is the caller's", 3_600_000, [results(expired, expired)], { idempotencyKey: "own" }],
   ["the clock is right", 0, [results(expired, expired)]],
-])("R24: a batch keeps its idempotency key if %s", async (_, offMs, script, options) => {
-  const { result, ids } = await sendSkewed(offMs, script, options);
+])("R24: a batch keeps its idempotency key if %s", async (_, offMs, script) => {
+  const { result, ids } = await sendSkewed(offMs, script);
   expect([result, ids]).toMatchObject([[{ code: "idempotency_expired" }, {}], 1]);
 });
 

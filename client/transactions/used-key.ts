@@ -43,7 +43,7 @@ export async function checkUnused(
   }
 }
 
-/** Throws the error of a commit. Unless the server knows what has used the key, it may have been this work. */
+/** Throws the error of a commit. A used key may have committed, even if the server cannot tell. */
 export function inDoubtIfUsed(error: unknown): never {
   const isInDoubt = KvorumError.is(error, "idempotency_conflict") && error.outcome === "not_applied";
   throw isInDoubt ? restated(error, error.message, { outcome: "unknown" }) : error;

@@ -367,6 +367,7 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
   "keyspace, auto": (t) => t.putKeyspace({ ...keyspace, tier: "auto" }),
   "keyspace, whole history": (t) =>
     t.putKeyspace({ ...keyspace, history: { keepMs: 60_000, serial: 11, createdMicros: 11 } }),
+  "keyspace, claims": (t) => t.putKeyspace({ ...keyspace, claimsSinceMicros: 12 }),
   "shard, cold": (t) => t.putShard({ descriptor: shard, cold: true }),
   "shard, pinned": (t) => t.putShard({ descriptor: shard, isPinned: true }),
   "shard, for load": (t) => t.putShard({ descriptor: shard, isForLoad: true }),

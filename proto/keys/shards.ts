@@ -69,8 +69,8 @@ export interface KeyspaceDescriptor {
   };
   readonly sizeLimit?: SizeLimit;
   /**
-   * From this time, in µs since 1970, transactions claim their idempotency keys in the keyspace (R70). It is 0
-   * if they always have, and absent below `gates.claims`.
+   * From this time, in µs since 1970, transactions claim their idempotency keys in the keyspace (R70). It is
+   * 0 if they always have, and absent below `gates.claims`.
    */
   readonly claimsSinceMicros?: number;
 }

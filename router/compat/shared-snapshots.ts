@@ -50,7 +50,7 @@ export class SharedSnapshots {
       outcome.kind === "failed" ? outcome : read(outcome.id),
     );
     group.readers.push(result);
-    queueMicrotask(() => void this.#serveNext());
+    void Promise.resolve().then(() => this.#serveNext());
     return result;
   }
 

@@ -157,7 +157,7 @@ export function executeGroup(
   });
 }
 
-/** Selects one operation's outcome. One that is aborted, such as a put with a lease, is alone in its request. */
+/** Selects one operation's outcome. One that is aborted is alone in its request. */
 function outcomeOfOp(outcome: TxnOutcome, index: number): OpOutcome {
   if (outcome.kind === "failed") return outcome;
   const { shard, servedBy, attempts, replayed } = outcome;

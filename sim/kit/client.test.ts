@@ -3,6 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import * as z from "zod";
 import { bytes, type Codec, counter, json, type Kvorum, KvorumError, op, text, type Value } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
+import { asRival } from "./rival.ts";
 
 let cluster: TestCluster;
 let kv: Kvorum;
@@ -183,8 +184,7 @@ describe("keepTtl", () => {
     await kv.update(
       "k",
       () =>
-        cluster
-          .client()
+        asRival(cluster.client())
           .touch("k", "1h")
           .then(() => 2),
       { keepTtl: true },

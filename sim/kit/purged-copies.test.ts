@@ -69,15 +69,19 @@ describe.each(["hash", "range"] as const)("R120: in a %s keyspace", (partition) 
       ["kept", "public"],
     ]);
     const read = (key: string) => kv.txn({ then: [op.increment("a"), op.get(key)] }, { idempotencyKey: key });
-    const batch = () => kv.batch([op.put("b", "1"), op.get("db/1")], { idempotencyKey: "batch" });
+    const body = JSON.stringify({ ops: [{ put: { key: "b", value: "1" } }, { get: { key: "db/1" } }] });
+    const headers = { "content-type": "application/json", "idempotency-key": "batch" };
+    const batch = async () =>
+      (await cluster.fetch(`${cluster.nodes[0]?.url}/v1/batch`, { method: "POST", headers, body })).text();
     const count = () => kv.increment("db/count", 7, { idempotencyKey: "count" });
-    const [, kept] = [await read("db/1"), await read("kept"), await batch(), await count()];
+    const [, kept] = [await read("db/1"), await read("kept"), await count()];
+    expect(await batch()).toContain("secret");
     if (partition === "range") await reshape(cluster, kv, "split");
     await kv.deleteRange({ prefix: "db/" }, { purge: true });
-    const expired = { code: "idempotency_expired", outcome: "unknown" };
+    const expired = { code: "idempotency_expired", outcome: "committed" };
     await expect(read("db/1")).rejects.toMatchObject(expired);
     await expect(count()).rejects.toMatchObject(expired);
-    expect(JSON.stringify(await batch().catch(String))).not.toContain("secret");
+    expect(await batch()).not.toContain("secret");
     if (partition === "range") await reshape(cluster, kv, "merge");
     await expect(read("db/1")).rejects.toMatchObject(expired);
     expect(await read("kept")).toEqual(kept);

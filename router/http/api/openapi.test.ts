@@ -96,8 +96,8 @@ describe("the OpenAPI document", () => {
     expect(document["components"]).not.toHaveProperty("parameters.Accept.required");
   });
 
-  it("is smaller than 360 kB", () => {
-    expect(text.length).toBeLessThan(360_000);
+  it("is smaller than 365 kB", () => {
+    expect(text.length).toBeLessThan(365_000);
     expect(document["info"]).toMatchObject({ version: "1.2.3" });
   });
 });

@@ -27,8 +27,8 @@ export function readTransactionKey(
 }
 
 /**
- * Finds the owner of a single write's idempotency key. A server that does not know `Kvorum-Attempt` must still
- * find the key in `Idempotency-Key`, so here the second header has the attempt.
+ * Finds the owner of a single write's idempotency key. A server that does not know `Kvorum-Attempt` must
+ * still find the key in `Idempotency-Key`, so here the second header has the attempt.
  * @returns undefined if the key has the scope of the write's data key
  * @throws Problem bad_parameter
  */

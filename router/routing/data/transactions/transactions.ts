@@ -14,7 +14,7 @@ import { Completion } from "./completion.ts";
 import type { CoordinatorSpec } from "./coordinator.ts";
 import { isFormerMarker } from "./former-records.ts";
 import { runKeyed } from "./keyed-transaction.ts";
-import { neutralKeyspace, type Resolved } from "./plan.ts";
+import { homeOf, neutralKeyspace, type Resolved } from "./plan.ts";
 import { withoutPurged } from "./purged-results.ts";
 import { type Coordination, coordinate, replayRecord } from "./scope.ts";
 import { continueSlices } from "./slices.ts";
@@ -209,11 +209,11 @@ export class Transactions {
           done,
         }),
       );
-    // The claim is a part in the request's own keyspace, even if no key is (R50).
+    // The claim lies in the request's own keyspace even if no key does, and the home must outlive it (R50).
     const names = [...new Set([...admitted.names, intent.keyspace])];
     const txn = yield* this.#resolve({ intent, names }, deadlineMs);
     return yield* runKeyed(this.#through, {
-      spec: specOf(admitted, txn, deadlineMs),
+      spec: { ...specOf(admitted, { ...txn, names: admitted.names }, deadlineMs), home: homeOf(txn) },
       keyspace: txn.routesOf(undefined),
       id,
       owner,
