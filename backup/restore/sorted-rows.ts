@@ -100,8 +100,7 @@ export class SortedRows {
       for (const [place, json] of entries) {
         if (json === "") continue;
         const keyspace = keyspaceOf(place);
-        const rows = groups.get(keyspace) ?? [];
-        groups.set(keyspace, rows);
+        const rows = groups.getOrInsertComputed(keyspace, () => []);
         rows.push(rowOf(json));
       }
       for (const [keyspace, rows] of groups) yield { keyspace, rows };

@@ -51,8 +51,7 @@ function logQuietTimes({ settings }: Model, units: readonly TierUnit[]): Command
   for (const unit of units) {
     const quietMs = Math.floor(unit.quietMs / stepMs) * stepMs;
     if (unit.quietMs >= unit.loggedQuietMs && quietMs <= unit.loggedQuietMs) continue;
-    const shards = due.get(quietMs) ?? [];
-    due.set(quietMs, shards);
+    const shards = due.getOrInsertComputed(quietMs, () => []);
     shards.push(unit.shards);
     count += 1;
     if (count === quietTimesPerPass) break;

@@ -34,10 +34,9 @@ export function cutoffsFor(
 ): Cutoffs {
   const byKeyspace = new Map<number, { readonly shards: ShardHistory[]; bytes: number }>();
   for (const shard of shards) {
-    const keyspace = byKeyspace.get(shard.keyspace) ?? { shards: [], bytes: 0 };
+    const keyspace = byKeyspace.getOrInsertComputed(shard.keyspace, () => ({ shards: [], bytes: 0 }));
     keyspace.shards.push(shard);
     keyspace.bytes += keptBytes(shard.history) * (1 - (exemptShares.get(shard.keyspace) ?? 0));
-    byKeyspace.set(shard.keyspace, keyspace);
   }
   const keyspaces = [...byKeyspace.values()];
   const sizes = keyspaces.map(({ bytes }) => bytes);

@@ -98,11 +98,10 @@ function sizesByKeyspace(model: Model): Map<number, Sizes> {
     const { descriptor, lead } = cohort.shard;
     const keyspace = model.state.keyspaces.get(descriptor.keyspace);
     if (keyspace === undefined || !keepsHistory(keyspace)) continue;
-    const sizes = keyspaces.get(keyspace.id) ?? { liveBytes: 0, isComplete: true, cohorts: [] };
+    const sizes = keyspaces.getOrInsert(keyspace.id, { liveBytes: 0, isComplete: true, cohorts: [] });
     sizes.liveBytes += cohort.bytes - cohort.versionBytes;
     sizes.isComplete &&= lead?.descriptor.epoch.version === descriptor.epoch.version;
     sizes.cohorts.push(cohort);
-    keyspaces.set(keyspace.id, sizes);
   }
   return keyspaces;
 }

@@ -47,11 +47,10 @@ export function forecastWindows(model: Model): Map<number, Forecast> {
     if (neededBytes > keepBytes && isCapped)
       lower(keyspace, (keepBytes * (1 - sweepShare)) / bytesPerMs, { kind: "shard", shard });
     for (const { nodeId } of replicas) {
-      const held = holdings.get(nodeId) ?? new Map<number, Holding>();
-      const holding = held.get(keyspace) ?? { bytesPerMs: 0, neededBytes: 0 };
+      const held = holdings.getOrInsertComputed(nodeId, () => new Map());
+      const holding = held.getOrInsert(keyspace, { bytesPerMs: 0, neededBytes: 0 });
       holding.bytesPerMs += bytesPerMs;
       holding.neededBytes += isCapped ? Math.min(neededBytes, keepBytes) : neededBytes;
-      holdings.set(nodeId, held.set(keyspace, holding));
     }
   }
   for (const [node, budget] of model.historyBudgets) {

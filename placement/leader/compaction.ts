@@ -63,9 +63,7 @@ function holders(model: Model, shards: readonly GroupId[]): Map<NodeId, GroupId[
   for (const id of shards) {
     for (const { nodeId } of model.shards.get(id)?.descriptor.replicas ?? []) {
       if (model.nodes.get(nodeId)?.liveness !== "up") continue;
-      const groups = held.get(nodeId);
-      if (groups === undefined) held.set(nodeId, [id]);
-      else groups.push(id);
+      held.getOrInsert(nodeId, []).push(id);
     }
   }
   return held;

@@ -216,13 +216,12 @@ export class RoutePublisher {
    */
   onVersionReported(address: Address, version: RouteVersion): void {
     const nowMs = this.#options.clock.nowMs();
-    const subscriber = this.#subscribers.get(address) ?? {
+    const subscriber = this.#subscribers.getOrInsert(address, {
       confirmed: version,
       version,
       pushedAtMs: Number.NEGATIVE_INFINITY,
       seenAtMs: nowMs,
-    };
-    this.#subscribers.set(address, subscriber);
+    });
     subscriber.seenAtMs = nowMs;
     subscriber.confirmed = version;
     const mayBeInFlight = compareRouteVersions(version, subscriber.version) < 0;

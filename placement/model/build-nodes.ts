@@ -69,8 +69,7 @@ function neighbours(groups: readonly ShardDescriptor[]): Map<NodeId, Set<NodeId>
   const sharing = new Map<NodeId, Set<NodeId>>();
   for (const { replicas } of groups) {
     for (const { nodeId } of replicas) {
-      const others = sharing.get(nodeId) ?? new Set<NodeId>();
-      sharing.set(nodeId, others);
+      const others = sharing.getOrInsertComputed(nodeId, () => new Set());
       for (const other of replicas) if (other.nodeId !== nodeId) others.add(other.nodeId);
     }
   }

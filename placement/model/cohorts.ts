@@ -34,14 +34,13 @@ export class CohortIndex {
 
   add(shard: GroupModel): void {
     const key = cohortKeyOf(shard);
-    const members = this.#members.get(key) ?? {
+    const members = this.#members.getOrInsertComputed(key, () => ({
       key,
       shards: new Set(),
       sums: noSums(),
       smallest: shard,
       cohort: undefined,
-    };
-    this.#members.set(key, members);
+    }));
     members.shards.add(shard);
     if (bytesOf(shard) <= bytesOf(members.smallest)) members.smallest = shard;
     account(members.sums, shard, 1);

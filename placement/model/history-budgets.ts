@@ -110,11 +110,10 @@ function disksByNode(nodes: Model["nodes"], used: ReadonlyMap<NodeId, number>): 
   for (const [id, { reported, liveness }] of nodes) {
     if (reported === undefined || liveness === "down" || !(reported.diskTotalBytes > 0)) continue;
     const diskId = reported.diskId ?? id;
-    const disk = byId.get(diskId) ?? { nodes: 0, historyBytes: 0, garbageBytes: 0 };
+    const disk = byId.getOrInsert(diskId, { nodes: 0, historyBytes: 0, garbageBytes: 0 });
     disk.nodes += 1;
     disk.historyBytes += used.get(id) ?? 0;
     disk.garbageBytes += reported.garbageBytes ?? 0;
-    byId.set(diskId, disk);
     disks.set(id, disk);
   }
   return disks;

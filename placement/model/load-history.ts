@@ -39,8 +39,7 @@ export class LoadHistory {
       const { readsPerSecond: reads = 0, writesPerSecond: writes = 0 } = loadOf(model, shard) ?? {};
       if (reads + writes === 0) return;
       const { keyspace, start, end } = shard.descriptor;
-      const ranges = loaded.get(keyspace) ?? [];
-      loaded.set(keyspace, ranges);
+      const ranges = loaded.getOrInsertComputed(keyspace, () => []);
       ranges.push({ start, end, reads, writes });
     });
     const ranges = new Map([...loaded].map(([keyspace, all]) => [keyspace, coarsen(all)]));
@@ -51,12 +50,7 @@ export class LoadHistory {
   /** @param afterMs - omits the samples up to this wall-clock time */
   view(keyspace: number, afterMs: number): ApiType<"LoadHistory"> {
     const bounds = new Map<string, number>();
-    const indexOf = (key: Uint8Array): number => {
-      const hex = hexOf(key);
-      const index = bounds.get(hex) ?? bounds.size;
-      bounds.set(hex, index);
-      return index;
-    };
+    const indexOf = (key: Uint8Array): number => bounds.getOrInsert(hexOf(key), bounds.size);
     const samples = this.#samples
       .filter(({ wallMs }) => wallMs > afterMs)
       .map(({ wallMs, ranges }) => ({

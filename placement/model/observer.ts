@@ -207,8 +207,7 @@ export class Observer {
       this.#lostSinceMs.delete(node);
       return false;
     }
-    const sinceMs = this.#lostSinceMs.get(node) ?? clock.nowMs();
-    this.#lostSinceMs.set(node, sinceMs);
+    const sinceMs = this.#lostSinceMs.getOrInsertComputed(node, () => clock.nowMs());
     return (this.reports.get(node)?.lastSeenMs ?? Number.NEGATIVE_INFINITY) <= sinceMs;
   }
 }

@@ -172,8 +172,7 @@ export class TimingTracker {
       this.#rate.add(Math.max(0, bytes - copy.bytes), nowMs - copy.sampledMs, nowMs);
       return;
     }
-    const mean = this.#stepMs.get(step.kind) ?? new DecayingRatio();
-    this.#stepMs.set(step.kind, mean);
+    const mean = this.#stepMs.getOrInsertComputed(step.kind, () => new DecayingRatio());
     mean.add(nowMs - sinceMs, 1, nowMs);
   }
 }

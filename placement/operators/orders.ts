@@ -12,9 +12,7 @@ const creationsMax = 500;
 export function planOrders(model: Model): Map<NodeId, Order[]> {
   const orders = new Map<NodeId, Order[]>();
   const give = (node: NodeId, order: Order): void => {
-    const list = orders.get(node);
-    if (list === undefined) orders.set(node, [order]);
-    else list.push(order);
+    orders.getOrInsert(node, []).push(order);
   };
   let creations = 0;
   for (const shard of unsteadyShards(model)) {

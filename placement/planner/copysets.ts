@@ -20,8 +20,7 @@ export class Peers {
   /** Counts this many further shards on these nodes. */
   add(on: readonly NodeId[], count: number): void {
     for (const node of on) {
-      const row = this.#shared.get(node) ?? new Map<NodeId, number>();
-      this.#shared.set(node, row);
+      const row = this.#shared.getOrInsertComputed(node, () => new Map());
       for (const other of on) if (other !== node) row.set(other, (row.get(other) ?? 0) + count);
     }
   }

@@ -285,8 +285,7 @@ export class Layout {
   #shardsOn(on: readonly NodeId[]): Set<LayoutShard> | undefined {
     if (this.#placements === undefined) return undefined;
     const key = on.join();
-    const placement = this.#placements.get(key) ?? { on, shards: new Set() };
-    this.#placements.set(key, placement);
+    const placement = this.#placements.getOrInsertComputed(key, () => ({ on, shards: new Set() }));
     return placement.shards;
   }
 

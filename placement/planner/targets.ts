@@ -22,9 +22,7 @@ export class Targets {
       .map(({ id }) => id)
       .sort((a, b) => a - b)
       .join();
-    const ranking = this.#rankings.get(key) ?? this.#rank(others);
-    this.#rankings.set(key, ranking);
-    return ranking;
+    return this.#rankings.getOrInsertComputed(key, () => this.#rank(others));
   }
 
   #rank(others: readonly Located[]): Target[] {

@@ -33,9 +33,7 @@ const known = new WeakMap<Model, ReadonlyMap<NodeId, Saturation>>();
 
 /** The saturated nodes. */
 export function saturationsOf(model: Model): ReadonlyMap<NodeId, Saturation> {
-  const saturations = known.get(model) ?? diagnose(model);
-  known.set(model, saturations);
-  return saturations;
+  return known.getOrInsertComputed(model, diagnose);
 }
 
 function diagnose(model: Model): Map<NodeId, Saturation> {

@@ -51,9 +51,7 @@ export class AuditRows {
     this.#lastId = id;
     this.#idsByKey.set(entry.key, id);
     usage.records += 1;
-    const ids = usage.ids.get(entry.by);
-    if (ids === undefined) usage.ids.set(entry.by, [id]);
-    else ids.push(id);
+    usage.ids.getOrInsert(entry.by, []).push(id);
   }
 
   /** Removes a row that is the oldest of its type and principal. */
@@ -83,9 +81,7 @@ export class AuditRows {
   }
 
   #usageOf(type: AuditType): Usage {
-    const usage = this.#usage.get(type) ?? { records: 0, bytes: 0, ids: new Map() };
-    this.#usage.set(type, usage);
-    return usage;
+    return this.#usage.getOrInsertComputed(type, () => ({ records: 0, bytes: 0, ids: new Map() }));
   }
 }
 

@@ -13,9 +13,8 @@ export class Omissions {
   /** @param key - as a message shows it */
   add(kind: string, count: number, key: string | undefined): void {
     if (this.#skipped.includes(kind)) return;
-    const known = this.#rejected.get(kind) ?? { count: 0, first: key };
+    const known = this.#rejected.getOrInsert(kind, { count: 0, first: key });
     known.count += count;
-    this.#rejected.set(kind, known);
   }
 
   /**

@@ -16,8 +16,7 @@ const quotedBytesMax = 200;
 const forecasts = new WeakMap<Model, ReadonlyMap<number, Forecast>>();
 
 function forecastOf(model: Model, keyspace: number): Forecast | undefined {
-  const all = forecasts.get(model) ?? forecastWindows(model);
-  forecasts.set(model, all);
+  const all = forecasts.getOrInsertComputed(model, forecastWindows);
   return all.get(keyspace);
 }
 

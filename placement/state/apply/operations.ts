@@ -86,9 +86,7 @@ function assignIds(tables: Tables, group: GroupId, steps: readonly Step[]): Step
   };
   const resolve = (id: number): ReplicaId => {
     if (id >= 0) return id;
-    const replica = assigned.get(-id) ?? next();
-    assigned.set(-id, replica);
-    return replica;
+    return assigned.getOrInsertComputed(-id, next);
   };
   return steps.map((step): Step => {
     switch (step.kind) {
