@@ -58,20 +58,17 @@ export async function copyParts(copy: PartCopy): Promise<void> {
 
 /** One attempt at one part. */
 class Transfer {
+  readonly #nextStart = Promise.withResolvers<string | undefined>();
   /** The start of the next part; undefined if this one is the last, or has failed before its header. */
-  readonly nextStart: Promise<string | undefined>;
+  readonly nextStart = this.#nextStart.promise;
   readonly #stored: Promise<CommitPart>;
-  #resolveNextStart: (start: string | undefined) => void = () => {};
   #head: PartHead | undefined;
   #keys: number | undefined;
   #isCancelled = false;
 
   constructor(copy: PartCopy, start: string, index: number) {
-    this.nextStart = new Promise((resolve) => {
-      this.#resolveNextStart = resolve;
-    });
     this.#stored = copy.store(this.#checked(copy, start), index);
-    const ended = (): void => this.#resolveNextStart(undefined);
+    const ended = (): void => this.#nextStart.resolve(undefined);
     this.#stored.then(ended, ended);
   }
 
@@ -113,6 +110,6 @@ class Transfer {
     if (line.kind === "end") this.#keys = line.keys;
     if (line.kind !== "head") return;
     this.#head = line.head;
-    this.#resolveNextStart(line.head.end === "" ? undefined : line.head.end);
+    this.#nextStart.resolve(line.head.end === "" ? undefined : line.head.end);
   }
 }

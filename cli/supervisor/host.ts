@@ -29,7 +29,8 @@ export class HostSupervisor {
   /** The nodes that have been launched, by name. */
   readonly #states = new Map<string, "starting" | "failed-to-start" | "started">();
   readonly #failedPermanently = new Set<string>();
-  #end: (failure: string | undefined) => void = () => {};
+  /** Resolves with the failure, if any. */
+  readonly #end = Promise.withResolvers<string | undefined>();
 
   constructor(nodes: readonly SupervisedNode[], deps: HostDependencies) {
     this.#nodes = nodes;
@@ -54,19 +55,16 @@ export class HostSupervisor {
     const { signals } = this.#deps;
     // Killing the nodes loses no acknowledged write.
     const onStop = stopSignalHandler(
-      () => this.#end(undefined),
+      () => this.#end.resolve(undefined),
       () => this.#supervisor.signalAll("SIGKILL"),
     );
     const onReload = (): void => this.#supervisor.signalAll("SIGHUP");
     const handlers = Object.entries({ SIGINT: onStop, SIGTERM: onStop, SIGHUP: onReload });
     for (const [signal, handler] of handlers) signals.on(signal, handler);
-    const ended = new Promise<string | undefined>((resolve) => {
-      this.#end = resolve;
-    });
     // The others wait for a new cluster, so that they cannot join an existing one of the same name (R30).
     const founder = this.#nodes.find(({ bootstrapFlags }) => bootstrapFlags.length > 0);
     this.#launch(founder === undefined ? this.#nodes : [founder]);
-    const failure = await ended;
+    const failure = await this.#end.promise;
     const unclean = await this.#stop();
     for (const [signal, handler] of handlers) signals.off(signal, handler);
     return failure ?? (unclean.length === 0 ? undefined : `${unclean.join(", ")} did not stop cleanly`);
@@ -94,12 +92,13 @@ export class HostSupervisor {
     if (code === permanentExitCode) this.#failedPermanently.add(name);
     if ([...this.#states.values()].every((state) => state === "failed-to-start")) {
       const who = this.#states.size === 1 ? `${name} could not start` : "no node could start";
-      this.#end(`${who}: ${lastErrors[0] ?? "see the messages above"}`);
+      this.#end.resolve(`${who}: ${lastErrors[0] ?? "see the messages above"}`);
       return false;
     }
     if (code === permanentExitCode) {
       logger.error({ node: name, code }, "a node failed permanently, and is not restarted");
-      if (this.hasFailedPermanently) this.#end("every node has failed permanently: see the messages above");
+      if (this.hasFailedPermanently)
+        this.#end.resolve("every node has failed permanently: see the messages above");
       return false;
     }
     logger.error({ node: name, code, signal, restartInMs }, "a node exited");

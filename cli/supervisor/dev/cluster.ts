@@ -121,7 +121,7 @@ class DevCluster {
   #requestTimer: NodeJS.Timeout | undefined;
   #phase: "starting" | "ready" | "stopping" = "starting";
   /** Stops the cluster with an exit code. */
-  #end: (code: number) => void = () => {};
+  readonly #exitCode = Promise.withResolvers<number>();
 
   constructor(options: DevOptions, deps: DevDependencies, plan: DevPlan, directory: string, marker: Marker) {
     this.#options = options;
@@ -138,18 +138,15 @@ class DevCluster {
   }
 
   async run(): Promise<number> {
-    const ended = new Promise<number>((resolve) => {
-      this.#end = resolve;
-    });
     const onSignal = stopSignalHandler(
-      () => this.#end(0),
+      () => this.#exitCode.resolve(0),
       () => this.#kill(),
     );
     for (const signal of stopSignals) this.#deps.signals.on(signal, onSignal);
     try {
       await this.#start();
       void this.#untilReady();
-      return await ended;
+      return await this.#exitCode.promise;
     } finally {
       await this.#stop();
       for (const signal of stopSignals) this.#deps.signals.off(signal, onSignal);
@@ -230,7 +227,7 @@ class DevCluster {
     for (const line of exit.lastErrors) this.#deps.print(`${exit.name}: ${line}`);
     // A node that exits with an error before the cluster is ready would fail again.
     if (this.#phase === "starting" && hasFailed(exit)) {
-      this.#end(1);
+      this.#exitCode.resolve(1);
       return false;
     }
     if (hasFailed(exit)) void this.#forgetIfRemoved(exit.name);
@@ -275,7 +272,7 @@ class DevCluster {
     const token = this.#options.token === undefined ? {} : { KVORUM_TOKEN: this.#options.token };
     const environment = { ...this.#deps.environment, ...token, KVORUM_URL: urls.join(",") };
     this.#program = new Program(this.#options.command, environment, this.#deps.print);
-    void this.#program.exitCode.then((code) => this.#end(code));
+    void this.#program.exitCode.then((code) => this.#exitCode.resolve(code));
   }
 
   #kill(): void {
