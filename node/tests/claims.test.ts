@@ -7,7 +7,15 @@ import { add, bytes, of, TxnCluster } from "../testing/txn-cluster.ts";
 /** The claims of the view `a` lie in the shard of the key `a`, and those of the view `z` in the other one. */
 function keyed(key: string, view: string, attempt?: string): Partial<TxnIntent> {
   const isAttempt = attempt !== undefined;
-  const owner = { key, view: bytes(view), tenants: ["[]"], formerName: key, isAttempt, isKeyRoute: false };
+  const owner = {
+    key,
+    view: bytes(view),
+    tenants: ["[]"],
+    formerKey: key,
+    formerName: key,
+    isAttempt,
+    isKeyRoute: false,
+  };
   return { id: attempt ?? key, owner };
 }
 
@@ -119,7 +127,7 @@ describe("R70: a claim", () => {
     expect(stored).toMatchInlineSnapshot(`
       [
         "order 023134883926803307664987458339",
-        "dc001202a1740203c2c40b9390919404c4016101c0909091009095c300c000c090000093a0a0cdffff00c2d926617474656d70742030323238353932353430383633343831333638323830353636343935363294c40d6133656562376539366535396391d9246f72646572203033363033353539363131383730393030343532363730363938373034320bce6606ad7c",
+        "dc001202a1740203c2c40b9390919404c4016101c0909091009095c300c000c090000093a0a0cdffff00c2d926617474656d70742030323238353932353430383633343831333638323830353636343935363295c40d6133656562376539366535396391d9246f726465722030333630333535393631313837303930303435323637303639383730343291010bce6606ad7c",
       ]
     `);
   });

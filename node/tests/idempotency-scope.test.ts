@@ -250,6 +250,7 @@ describe("R70: a transaction's idempotency key does not depend on its keys", () 
       key: commitOf ?? id,
       view: noBytes,
       tenants: ["[]"],
+      formerKey: commitOf ?? id,
       formerName: commitOf ?? id,
       isAttempt: commitOf !== undefined,
       isKeyRoute: false,
@@ -355,14 +356,20 @@ describe("R70: a transaction's idempotency key does not depend on its keys", () 
     await cluster.listenAll();
     await cluster.send("root", "POST /v1/admin/keyspaces", { name: "other" });
     let count = 0;
-    const pay = async (prefixes: (string | object)[], key: string, id: string, view?: string) => {
+    const pay = async (
+      prefixes: (string | object)[],
+      key: string,
+      id: string,
+      view?: string,
+      keyspace?: string,
+    ) => {
       const grants = prefixes.map((one) => ({
         role: "write",
         ...(typeof one === "string" ? { prefix: one } : one),
       }));
       const token = await cluster.create(`token-${++count}`, grants as ApiType<"NewGrants">);
       const headers = { "idempotency-key": id, ...(view && { "kvorum-idempotency-scope": view }) };
-      const txn = { then: [{ increment: { key, by: count } }] };
+      const txn = { then: [{ increment: { keyspace, key, by: count } }] };
       const { status, body } = await cluster.send<ApiType<"Problem">>(token, "POST /v1/txn", txn, headers);
       return body.committed === true ? "committed" : status;
     };
@@ -374,6 +381,10 @@ describe("R70: a transaction's idempotency key does not depend on its keys", () 
     expect(await pay(["a/", "c/"], "c/1", "two")).toBe("committed");
     expect(await pay(["a/"], "a/2", "two")).toBe("committed");
     expect(await pay(["b/", "c/"], "b/1", "two")).toBe(200);
+
+    const ledger = [{ role: "read" }, { keyspace: "other" }];
+    expect(await pay(ledger, "n", "elsewhere", undefined, "other")).toBe(200);
+    expect(await pay([...ledger, "c/"], "n", "elsewhere", undefined, "other")).toBe("committed");
 
     expect(await pay(["a/"], "a/1", "view", "a%2F")).toBe(200);
     expect(await pay([{}], "a/2", "view", "a%2F")).toBe("committed");

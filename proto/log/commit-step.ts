@@ -45,11 +45,13 @@ export interface CountedRange extends KeyBounds {
 
 /**
  * The use of a caller's idempotency key. It is rejected if any of its ids has a record at `key`, and a
- * transaction that commits records them all (R70). The key only selects the shard, and is never written.
+ * transaction that writes records them all (R70). The key only selects the shard, and is never written.
  */
 export interface Claim {
   readonly key: Uint8Array;
   readonly ids: readonly string[];
+  /** The branches of the whole transaction that write. Any other leaves the key unused. */
+  readonly branches: readonly Verdict[];
   /** Of the whole request. */
   readonly fingerprint: Fingerprint;
 }
@@ -348,15 +350,22 @@ function readBounds(f: FieldReader): KeyBounds {
   return bounds;
 }
 
-function claimFields({ key, ids, fingerprint }: Claim): readonly unknown[] {
-  return [key, ids, fingerprint.length, fingerprint.checksum];
+function claimFields({ key, ids, branches, fingerprint }: Claim): readonly unknown[] {
+  return [
+    key,
+    ids,
+    branches.map((branch) => verdicts.indexOf(branch)),
+    fingerprint.length,
+    fingerprint.checksum,
+  ];
 }
 
 function readClaim(value: unknown): Claim {
   const f = new FieldReader(value, "claim");
   const key = readKey(f);
   const ids = atMost(f.list(readCommandId), claimIdsMax, "idempotency keys in a claim");
-  return { key, ids, fingerprint: readFingerprint(f) };
+  const branches = readIntegers(f).map((index) => verdicts[index] ?? fail("unknown verdict"));
+  return { key, ids, branches, fingerprint: readFingerprint(f) };
 }
 
 function readFingerprint(f: FieldReader): Fingerprint {

@@ -3,7 +3,7 @@
  * checked before the transaction's conditions, locked until the decision, and recorded only by a commit.
  * @module
  */
-import type { Claim, CommitResponse } from "#proto";
+import type { Branch, Claim, CommitResponse } from "#proto";
 import type { OverlayBatch } from "#storage";
 import { idempotencyRow } from "../dedup/idempotency/record-row.ts";
 import type { IdempotentRequest } from "../dedup/idempotency/records.ts";
@@ -29,16 +29,19 @@ export function checkClaim(
 ): CommitResponse | "locked" | undefined {
   if (!shard.holds(shard.currentDescriptor.keyspace, claim.key)) return { kind: "cross_shard" };
   if (shard.transactions.locks.conflict(claimFootprint(claim), 0) !== undefined) return "locked";
-  for (const request of requestsOf(shard, claim)) {
-    const known = shard.idempotency.find(tx, request, { clockMicros: shard.clockMicros, wallMicros });
+  const clocks = { clockMicros: shard.clockMicros, wallMicros };
+  const reasons = requestsOf(shard, claim).flatMap((request) => {
+    const known = shard.idempotency.find(tx, request, clocks);
     // The same request has committed. Only its home can still have the result.
-    if (known?.kind === "done") return { kind: "id_rejected", reason: "expired" };
-    if (known !== undefined) return { kind: "id_rejected", reason: known.reason };
-  }
-  return undefined;
+    return known?.kind === "done" ? "expired" : (known?.reason ?? []);
+  });
+  // A full shard rejects the new one of two ids, which must not hide the record of the other.
+  const reason = reasons.find((one) => one !== "full") ?? reasons[0];
+  return reason && { kind: "id_rejected", reason };
 }
 
-export function recordClaim(shard: ShardState, claim: Claim, tx: OverlayBatch): void {
+export function recordClaim(shard: ShardState, claim: Claim, branch: Branch, tx: OverlayBatch): void {
+  if (!claim.branches.includes(branch)) return;
   // After a recovery, the key may belong to another shard (R57).
   if (!shard.holds(shard.currentDescriptor.keyspace, claim.key)) return;
   for (const request of requestsOf(shard, claim))

@@ -71,7 +71,7 @@ export function decide(
   const failure = firstFailure(votes[verdict].failure, staged.failure);
   if (failure !== undefined) return { ...aborted, succeeded, failure };
   staged.commit();
-  if (claim !== undefined) recordClaim(shard, claim, tx);
+  if (claim !== undefined) recordClaim(shard, claim, verdict, tx);
   if (parts.length > 0) {
     transactions.addCommit({ txnId, key: commandKey(write.command), verdict, parts, commitMicros }, tx);
     if (commitMicros === undefined) shard.noteUntimedCommit(tx);

@@ -89,7 +89,7 @@ export function finish(
   }
   chargeOps(shard, part.prepare.part.txn[verdict], tx);
   const { provenance, claim } = part.prepare;
-  if (claim !== undefined) recordClaim(shard, claim, tx);
+  if (claim !== undefined) recordClaim(shard, claim, verdict, tx);
   if (commitMicros !== undefined) shard.reachCommitTime(commitMicros);
   const origin = originOf(provenance, txnId, commitMicros);
   const receipt = new PartEvaluator(shard, part.prepare.part, tx, part.wallMicros).execute(verdict, origin);

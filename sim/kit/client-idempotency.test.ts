@@ -1,7 +1,7 @@
 // @module-tag slow
 /** A caller's `idempotencyKey` commits at most once in its keyspace and view (R70). */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { counter, type Kvorum, op, type View } from "#client";
+import { counter, type Kvorum, op, type View, when } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 
 type Once = { readonly idempotencyKey: string };
@@ -76,6 +76,28 @@ describe.each([1, 4])("with %i shards", (shards) => {
     await expect(kv.put("seat", "you", { ...once, ifAbsent: true })).rejects.toMatchObject(committed);
   });
 
+  it("a branch that only reads leaves the key unused", async () => {
+    const { revision } = await kv.put("swapped", "old");
+    const swap = (expected: number) =>
+      kv.txn(
+        {
+          if: [when.revision("swapped", expected)],
+          then: [op.put("swapped", "new")],
+          else: [op.get("swapped")],
+        },
+        { idempotencyKey: "swap" },
+      );
+    expect(await swap(revision - 1)).toMatchObject({ succeeded: false });
+    expect(await swap(revision)).toMatchObject({ succeeded: true });
+    await expect(swap(revision - 2)).rejects.toMatchObject(committed);
+  });
+
+  it("a key in quotes, as HTTP may deliver it, is the same key for every method", async () => {
+    const once = { idempotencyKey: '"quoted"' };
+    await kv.put("quoted", 1, once);
+    await expect(kv.txn({ then: [op.put("quoted", 2)] }, once)).rejects.toMatchObject(committed);
+  });
+
   it("R120: a purge under a key erases the key's history", async () => {
     for (const value of ["secret", "other"]) await kv.put("purged", value);
     await kv.delete("purged", { purge: true, idempotencyKey: "purge" });
@@ -121,6 +143,7 @@ it("R69: a keyspace that has reached its limit of keys rejects only its own", as
     code: "too_many_idempotency_keys",
     outcome: "not_applied",
   });
+  await expect(kv.put("other", 1, { idempotencyKey: "pay-0" })).rejects.toMatchObject(committed);
   await pay(kv.keyspace("other"), 10);
   expect((await kv.get("total"))?.value).toBe("11");
 });

@@ -100,7 +100,15 @@ export function txnOpOf(key: Uint8Array, call: KeyCall): TxnOp {
 
 /** The owner of a transaction's idempotency key, as the HTTP layer finds it for a token without limits. */
 export function ownerOf(key: string): KeyOwner {
-  return { key, view: noBytes, tenants: ["[]"], formerName: key, isAttempt: false, isKeyRoute: false };
+  return {
+    key,
+    view: noBytes,
+    tenants: ["[]"],
+    formerKey: key,
+    formerName: key,
+    isAttempt: false,
+    isKeyRoute: false,
+  };
 }
 
 export function keyOf(key: string): Uint8Array {

@@ -9,8 +9,11 @@ import type { Exchange } from "../server/exchange.ts";
 export function idempotencyKey({ headers }: Exchange): string | undefined {
   const header = headers["idempotency-key"];
   if (header === undefined) return undefined;
-  const text = String(header);
-  const key = /^"(.*)"$/.exec(text)?.[1] ?? text;
+  const key = unquoted(String(header));
   if (isIdempotencyKey(key)) return key;
   throw new Problem("bad_parameter", "header Idempotency-Key: must be 1 to 128 visible ASCII characters");
+}
+
+export function unquoted(text: string): string {
+  return /^"(.*)"$/.exec(text)?.[1] ?? text;
 }

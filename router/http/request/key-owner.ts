@@ -4,6 +4,7 @@ import { Problem } from "../api/problem.ts";
 import type { Permissions, Scope } from "../auth/access.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { decodeBytes } from "./escapes.ts";
+import { unquoted } from "./idempotency-key.ts";
 
 type Writes = Pick<TxnRequest, "then" | "else">;
 
@@ -51,7 +52,7 @@ function readSecondKey({ headers }: Exchange, name: string, id: string | undefin
   if (id === undefined && (key ?? scope) !== undefined)
     throw new Problem("bad_parameter", `${name} and Kvorum-Idempotency-Scope need an Idempotency-Key`);
   if (scope === "") throw new Problem("bad_parameter", "header Kvorum-Idempotency-Scope: must not be empty");
-  if (key === undefined || isIdempotencyKey(key)) return key;
+  if (key === undefined || (isIdempotencyKey(key) && unquoted(key) !== "")) return key;
   throw new Problem("bad_parameter", `header ${name}: must be 1 to 128 visible ASCII characters`);
 }
 
@@ -64,19 +65,19 @@ function readSecondKey({ headers }: Exchange, name: string, id: string | undefin
 function ownerOf(
   { headers, permissions }: Exchange,
   own: string,
-  key: string,
+  formerKey: string,
   writes: Writes,
 ): Omit<KeyOwner, "isAttempt" | "isKeyRoute"> {
   const scope = headers["kvorum-idempotency-scope"]?.toString() ?? "";
   const view = decodeBytes(scope) ?? Buffer.from(scope, "latin1");
   const grants = writeGrantsOf(permissions);
-  const used = [...writes.then, ...writes.else].flatMap((op) => {
-    const isOwnWrite = op.kind !== "get" && (op.keyspace ?? own) === own;
-    return (isOwnWrite && grants.find((grant) => covers(grant, own, op.key))) || [];
-  });
-  const names = [grants, ...(used.length > 0 ? [used] : [])].map((some) => tenantOf(some, own, view));
+  const used = [...writes.then, ...writes.else]
+    .filter(({ kind }) => kind !== "get")
+    .flatMap(({ keyspace = own, key }) => grants.find((grant) => covers(grant, keyspace, key)) ?? []);
+  const names = [grants, used].map((some) => tenantOf(some, own, view));
   const tenants = [...new Set(names.map((name) => JSON.stringify(name)))];
-  return { key, view, tenants, formerName: JSON.stringify([tenantOf(grants, own, noBytes), scope, key]) };
+  const formerName = JSON.stringify([tenantOf(grants, own, noBytes), scope, formerKey]);
+  return { key: unquoted(formerKey), view, tenants, formerKey, formerName };
 }
 
 /** The narrowest come first. */
@@ -92,6 +93,6 @@ function tenantOf(grants: readonly Scope[], own: string, view: Uint8Array): read
   return [...new Set(names)].sort();
 }
 
-function covers({ keyspace, prefix }: Scope, own: string, key: Uint8Array): boolean {
-  return (keyspace ?? own) === own && (prefix?.equals(key.subarray(0, prefix.length)) ?? true);
+function covers({ keyspace, prefix }: Scope, name: string, key: Uint8Array): boolean {
+  return (keyspace ?? name) === name && (prefix?.equals(key.subarray(0, prefix.length)) ?? true);
 }

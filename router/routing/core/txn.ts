@@ -33,7 +33,8 @@ export interface KeyOwner {
   readonly view: Uint8Array;
   /** One or two names of the tenant. A request shares the key with those that have one of these names. */
   readonly tenants: readonly string[];
-  /** The name of the key and its owner at cluster version 11. */
+  /** The key as cluster version 11 records it, and the name of that key and its owner there. */
+  readonly formerKey: string;
   readonly formerName: string;
   /** The intent's `id` is that of one attempt, under which a failure is recorded in place of the key. */
   readonly isAttempt: boolean;

@@ -6,6 +6,7 @@
  */
 import { createHash } from "node:crypto";
 import {
+  type Branch,
   concatBytes,
   type Fingerprint,
   fingerprintOf,
@@ -16,8 +17,7 @@ import {
 } from "#proto";
 import { type Failure, isIdempotencyConflict, isUsedKey, type TxnOutcome } from "../../core/outcome.ts";
 import { type Procedure, rejection } from "../../core/procedure.ts";
-import { encodedIn, type KeyspaceRoutes } from "../../core/routes/route-map.ts";
-import type { KeyOwner } from "../../core/txn.ts";
+import { encodedIn } from "../../core/routes/route-map.ts";
 import { derivedIdempotencyKey } from "../../core/write-identity.ts";
 import { Coordinator, type CoordinatorSpec, undecided } from "./coordinator.ts";
 import { checkFormerUpdate, formerHomeOf, mayHaveFormerRecords } from "./former-records.ts";
@@ -34,14 +34,16 @@ export function* runKeyed(through: Coordination, request: KeyedRequest): Procedu
   if (!hasClaims && owner.isKeyRoute) return yield* request.runAtFirstKey();
   const encoded = encodeRequest(spec.txn);
   const fingerprint = fingerprintOf(encoded);
-  const claim = hasClaims ? claimOf(owner, keyspace, fingerprint) : undefined;
+  const claim = hasClaims ? claimOf(request, fingerprint) : undefined;
   const abortId = owner.isAttempt ? abortIdOf(id, fingerprint) : undefined;
   const record = yield* recordOf(through, request, encoded);
   const outcome = yield* record === undefined
     ? request.runAtFirstKey()
     : new Coordinator(through.context, through.sender, { ...spec, ...record, claim, abortId }).run();
-  if (claim === undefined || !isUsedKey(outcome)) return outcome;
-  return yield* withCertainty(through, request, claim, outcome);
+  if (claim === undefined || outcome.kind !== "failed") return outcome;
+  // A full shard rejects the record of a repeat's new data key before it looks at the claim.
+  const mayBeUsed = outcome.code === "too_many_idempotency_keys" || isUsedKey(outcome);
+  return mayBeUsed ? yield* withCertainty(through, request, claim, outcome) : outcome;
 }
 
 /**
@@ -64,7 +66,7 @@ function* recordOf(
   }
   if (isRecent) {
     const home = yield* formerHomeOf(through, request);
-    return home && { home, identity: { id: owner.isAttempt ? owner.key : id } };
+    return home && { home, identity: { id: owner.isAttempt ? owner.formerKey : id } };
   }
   // The id covers the whole request, so only a request that is allowed the same keys can find the record. The
   // home may be in another keyspace, and a record without a fingerprint counts towards no limit there.
@@ -74,15 +76,14 @@ function* recordOf(
 }
 
 /** The key starts with the view's prefix, so it usually lies in the shard of the view's keys. */
-function claimOf(
-  { key, view, tenants }: KeyOwner,
-  keyspace: KeyspaceRoutes,
-  fingerprint: Fingerprint,
-): LocatedClaim {
+function claimOf({ spec, owner, keyspace }: KeyedRequest, fingerprint: Fingerprint): LocatedClaim {
+  const { key, view, tenants } = owner;
   const digits = createHash("sha256").update(key).digest("hex").slice(0, claimDigits);
   const place = concatBytes(view.subarray(0, keyBytesMax - claimDigits), Buffer.from(digits));
   const ids = tenants.map((tenant) => recordIdOf(key, `claim ${tenant}`, view));
-  return { keyspace, key: encodedIn(keyspace, place), ids, fingerprint };
+  const writes = (branch: Branch): boolean => spec.txn.request[branch].some(({ kind }) => kind !== "get");
+  const branches = (["then", "else"] as const).filter(writes);
+  return { keyspace, key: encodedIn(keyspace, place), ids, branches, fingerprint };
 }
 
 /** Adds to a rejection whether the key has committed. Only a commit records a claim. */
@@ -106,11 +107,9 @@ function* withCertainty(
   // A UUIDv7 also counts as expired if it is merely old.
   const isCertain = isIdempotencyConflict(result) || timeOfId(Buffer.from(owner.key)) === undefined;
   if (!isCertain) return rejected;
-  return {
-    ...rejected,
-    detail: "a request with this Idempotency-Key has already committed",
-    isCommitted: true,
-  };
+  const code = rejected.code === "idempotency_expired" ? rejected.code : "idempotency_conflict";
+  const detail = "a request with this Idempotency-Key has already committed";
+  return { ...rejected, code, detail, isCommitted: true };
 }
 
 /** The id of an attempt's abort, which all copies of the request share. Attempts may share an `id`. */
