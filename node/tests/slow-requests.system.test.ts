@@ -139,12 +139,11 @@ describe("the log of slow requests", () => {
     expect(f.takeLine()).toMatchObject({ resource: "batch", status: 200, shard: 1 });
 
     const kv = new Kvorum({ urls: `http://127.0.0.1:${f.ports.http}` });
+    // The client learns the cluster's virtual time, without which its first writes would be sent twice.
+    await f.settle(kv.get("private"));
+    f.lines.splice(0);
     await f.settle(
-      Promise.all(
-        [2, 3].map((n) =>
-          kv.put(`private${n}`, "secret", { traceparent: traceOf(n), idempotencyKey: `k${n}` }),
-        ),
-      ),
+      Promise.all([2, 3].map((n) => kv.put(`private${n}`, "secret", { traceparent: traceOf(n) }))),
     );
     expect(
       f.lines

@@ -97,6 +97,15 @@ const valid: Readonly<Record<string, Request>> = {
 const passed: Readonly<Record<string, readonly Request[]>> = {
   // Each frame has its own timeout, and this one is not used.
   multiplex: [{ ...valid["multiplex"], query: "&timeout=" }],
+  // A replayer of another release reports other fields of its archive.
+  reportStandbyContact: [
+    {
+      body: {
+        follower: "a",
+        archive: { location: "a", end: 7, restorable_end: 7, read_age_ms: 7, misspelt: [] },
+      },
+    },
+  ],
   // A null list is an empty one.
   transact: ["then", "else"].map((name) => ({
     body: { ...(valid["transact"]?.body as object), [name]: null },
