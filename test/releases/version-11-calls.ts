@@ -3,7 +3,7 @@
  * makes them with the release's client, and the test repeats them with this build's.
  * @module
  */
-import type { Kvorum, op, View } from "#client";
+import type { Kvorum, op, outsideTransaction, View } from "#client";
 import type { HttpClient } from "../support/client/http.ts";
 import { send } from "./contents.ts";
 
@@ -45,6 +45,7 @@ export interface RecordedCall {
 /** A client of one build, and a node's HTTP API. */
 export interface Callers {
   readonly op: typeof op;
+  readonly outsideTransaction: typeof outsideTransaction;
   readonly http: HttpClient;
   readonly tenantSecret: string;
   connect(token?: string): Kvorum;
@@ -63,7 +64,7 @@ function conflictOnce(call: RecordedCall, callers: Callers): () => Promise<void>
   return async () => {
     if (hasConflicted) return;
     hasConflicted = true;
-    await viewOf(call, callers).put(call.keys[0], 100);
+    await callers.outsideTransaction(() => viewOf(call, callers).put(call.keys[0], 100));
   };
 }
 
@@ -85,32 +86,34 @@ function update(view: View, { keys: [key], idempotencyKey }: RecordedCall, after
   return view.update(key, change, { idempotencyKey });
 }
 
+async function postIncrements(route: "txn" | "batch", call: RecordedCall, { http, tenantSecret }: Callers) {
+  const { keyspace, view = "", keys, idempotencyKey, token } = call;
+  const headers = {
+    "content-type": "application/json",
+    "idempotency-key": idempotencyKey,
+    ...(token && { authorization: `Bearer ${tenantSecret}` }),
+  };
+  const prefix = route === "batch" ? view : "";
+  const increments = keys.map((key) => ({ increment: { key: prefix + key, by: 1 } }));
+  const body = JSON.stringify(route === "txn" ? { then: increments } : { ops: increments });
+  const path = keyspace === "default" ? `/v1/${route}` : `/v1/ks/${keyspace}/${route}`;
+  const response = await send(http, { method: "POST", path, headers, body });
+  if (response.status !== 200 || response.body.includes('"error"')) throw new Error(response.body);
+}
+
 const methods: Readonly<Record<MethodName, Method>> = {
   transaction: (view, call) => transaction(view, call),
   "transaction with a conflict": (view, call, callers) =>
     transaction(view, call, conflictOnce(call, callers)),
   txn: (view, { keys, idempotencyKey }, { op }) =>
     view.txn({ then: keys.map((key) => op.increment(key, 1)) }, { idempotencyKey }),
-  "POST /v1/txn": async (_, { keyspace, keys, idempotencyKey, token }, { http, tenantSecret }) => {
-    const headers = {
-      "content-type": "application/json",
-      "idempotency-key": idempotencyKey,
-      ...(token && { authorization: `Bearer ${tenantSecret}` }),
-    };
-    const body = JSON.stringify({ then: keys.map((key) => ({ increment: { key, by: 1 } })) });
-    const path = keyspace === "default" ? "/v1/txn" : `/v1/ks/${keyspace}/txn`;
-    const response = await send(http, { method: "POST", path, headers, body });
-    if (response.status !== 200) throw new Error(response.body);
-  },
+  "POST /v1/txn": (_, call, callers) => postIncrements("txn", call, callers),
   put: (view, { keys: [key], idempotencyKey }) => view.put(key, "paid", { idempotencyKey }),
   increment: (view, { keys: [key], idempotencyKey }) => view.increment(key, 1, { idempotencyKey }),
   update: (view, call) => update(view, call),
   "update with a conflict": (view, call, callers) => update(view, call, conflictOnce(call, callers)),
-  batch: async (view, { keys, idempotencyKey }, { op }) => {
-    const increments = keys.map((key) => op.increment(key, 1));
-    for (const result of await view.batch(increments, { idempotencyKey }))
-      if (result instanceof Error) throw result;
-  },
+  // The request of a client of 0.11.0. Later clients take no idempotency key for a batch.
+  batch: (_, call, callers) => postIncrements("batch", call, callers),
   "collection.update": (view, { keys: [name], idempotencyKey }) =>
     view
       .collection<Visitor, typeof indexes>(name, { indexes })

@@ -59,7 +59,8 @@ export async function recordVersion11(scope: Scope, checkout: string, folder: st
     new release.Kvorum({ url: http.url, timeout: "30s", ...(token && { token }) });
   const kv = connect();
   const secrets = await configure(kv);
-  const callers = { op: release.op, http, connect, tenantSecret: secrets.tenant };
+  const { op, outsideTransaction } = release;
+  const callers = { op, outsideTransaction, http, connect, tenantSecret: secrets.tenant };
 
   await failOnce(cluster);
   const calls = [...(await makeEvictedCalls(kv, callers)), ...(await makeCalls(callers))];

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
-import { json, Kvorum, op } from "#client";
+import { json, Kvorum, op, outsideTransaction } from "#client";
 import { supportedClusterVersion } from "#proto";
 import { root } from "../support/launcher/root.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
@@ -59,7 +59,7 @@ describe.each(recorded)("release %s", (release) => {
     const seams = { wallMs: () => Date.now() + offsetMs };
     const connect = (token?: string) =>
       new Kvorum({ url: http.url, timeout: "1m", seams, ...(token && { token }) });
-    callers = { op, http, connect, tenantSecret: recording.secrets.tenant };
+    callers = { op, outsideTransaction, http, connect, tenantSecret: recording.secrets.tenant };
     kv = connect();
     const version = async () => (await kv.admin.getCluster()).version;
     await until("the cluster version has risen", async () => (await version()) === supportedClusterVersion);
