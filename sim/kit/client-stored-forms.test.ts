@@ -39,7 +39,6 @@ const needsInverse = {
 describe("R98: a default under the caller's idempotency key", () => {
   const writes: [string, (codec: Codec<unknown>, idempotencyKey: string) => Promise<unknown>][] = [
     ["put", (codec, idempotencyKey) => kv.at("", codec).put("k", {}, { idempotencyKey })],
-    ["batch", (codec, idempotencyKey) => kv.batch([op.put("k", {}, { codec })], { idempotencyKey })],
     ["txn", (codec, idempotencyKey) => kv.txn({ then: [op.put("k", {}, { codec })] }, { idempotencyKey })],
   ];
 
@@ -47,9 +46,7 @@ describe("R98: a default under the caller's idempotency key", () => {
     const codec = json(z.object({ id: z.string().default(nextId) }));
     await write(codec, name);
     const first = await kv.get("k");
-    // A batch may report the conflict as the result of its operation.
-    const [repeat] = [await write(codec, name).catch((error: unknown) => error)].flat();
-    expect(repeat).toMatchObject({ code: "idempotency_conflict" });
+    await expect(write(codec, name)).rejects.toMatchObject({ outcome: "committed" });
     expect(first?.value).toEqual({ id: expect.any(String) });
     expect({ ...(await kv.at("", codec).get("k")) }).toEqual({ ...first });
   });

@@ -6,6 +6,7 @@ import type { CronFunction, Job, Value } from "#client";
 import type { ClientProcess } from "./client-process.ts";
 import { startTestCluster } from "./mod.ts";
 import { empty, fail, numbers, QueueFixture } from "./queue-fixture.ts";
+import { asRival } from "./rival.ts";
 import type { Cluster } from "./test-cluster.ts";
 
 const cluster = await startTestCluster({ nodes: 1, shards: 2, startTime: new Date("2026-01-01") });
@@ -97,7 +98,7 @@ describe("R97: a due time", () => {
     await producer.kv.transaction(async (tx) => {
       await tx.scan({ prefix: "queues/{readings/0}/c" });
       await tx.get("cause");
-      if (++runs === 1) await kv.put("cause", 1);
+      if (++runs === 1) await asRival(kv).put("cause", 1);
       for (let i = 0; i < 20; i++) tx.queue("readings").add(i, { delay: "1h" });
     });
     expect([runs, producer.requests.filter(({ body }) => body.includes("}/clock")).length]).toEqual([2, 2]);

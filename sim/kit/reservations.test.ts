@@ -64,7 +64,7 @@ it("checkouts from ten clients all commit, at two thirds of the rate of one, and
 });
 
 it("a client that dies with a reservation delays a retry until it lapses, and nothing else", async () => {
-  const [kv = cluster.client(), rival] = clientsOf(2);
+  const [kv, rival] = [cluster.client(), asRival(cluster.client())];
   const startMs = await nowMs();
   const dead = { id: "0123456789abcdef", keys: [{ key: "dead" }], ttl: "1500ms", read: true };
   expect(await reserve(dead)).toEqual({
@@ -78,18 +78,18 @@ it("a client that dies with a reservation delays a retry until it lapses, and no
   let runs = 0;
   await kv.transaction(async (tx) => {
     await add(tx, "dead");
-    if (++runs === 1) await rival?.increment("dead");
+    if (++runs === 1) await rival.increment("dead");
   });
   expect([runs, await numberAt("dead"), Math.floor(((await nowMs()) - startMs) / 500)]).toEqual([2, 4, 3]);
 });
 
 it("a run that ends without a commit releases its reservation", async () => {
-  const [kv, rival] = clientsOf(2);
+  const [kv, rival] = [cluster.client(), asRival(cluster.client())];
   let runs = 0;
-  const failing = kv?.transaction(async (tx) => {
+  const failing = kv.transaction(async (tx) => {
     await add(tx, "thrown");
     if (++runs > 1) throw new Error("sold out");
-    await rival?.increment("thrown");
+    await rival.increment("thrown");
   });
   await expect(failing).rejects.toThrow("sold out");
   await cluster.advance(20);
@@ -115,12 +115,12 @@ it("a fast client that never conflicts does not starve a slow one", async () => 
 });
 
 it("a key that was once contended does not fail a call that has time for only one run", async () => {
-  const [kv = cluster.client(), rival] = clientsOf(2);
+  const [kv, rival] = [cluster.client(), asRival(cluster.client())];
   await reserve({ id: "0123456789abcdef", keys: [{ key: "cooled" }], ttl: "300ms" });
   let runs = 0;
   await kv.transaction(async (tx) => {
     await add(tx, "cooled");
-    if (++runs === 1) await rival?.increment("cooled");
+    if (++runs === 1) await rival.increment("cooled");
   });
   const slowly = async (tx: Tx): Promise<void> => {
     await add(tx, "cooled");
