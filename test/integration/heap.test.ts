@@ -28,7 +28,9 @@ function semiSpaceMibAfter(call: string) {
     }
     console.log(largest);`;
   // The limit must not depend on the host. Pretenuring would move the load out of the young generation.
-  return mibPrintedBy(code, ["--max-semi-space-size=64", "--no-allocation-site-pretenuring"]);
+  // During incremental marking, V8 adds pages to a full semi-space for as long as the marking takes.
+  const flags = ["--max-semi-space-size=64", "--no-allocation-site-pretenuring", "--no-incremental-marking"];
+  return mibPrintedBy(code, flags);
 }
 
 it("the young generation grows with a node's memory budget, and no further", async () => {
