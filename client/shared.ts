@@ -22,3 +22,4 @@ export {
   framesMax,
   multiplexType,
 } from "./requests/transport/frames.ts";
+export { isJson, isJsonType } from "./values/json-check.ts";

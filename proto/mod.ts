@@ -66,7 +66,6 @@ export {
   type ReplicaId,
   systemKeyspace,
 } from "./ids.ts";
-export { isJson, isJsonType } from "./json-values.ts";
 export { consulContentType, consulFlagsMax } from "./keys/consul-flags.ts";
 export {
   dataKey,

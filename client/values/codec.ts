@@ -3,6 +3,7 @@ import { classOf, ignore, kindOf } from "../arguments/check.ts";
 import type { Issue } from "../base/errors.ts";
 import type { Codec, Json, Value } from "../base/types.ts";
 import { isWellFormed, utf8Of } from "./bytes.ts";
+import { isJsonType } from "./json-check.ts";
 import { encodeAdvice, parse, reject, stringify } from "./json-text.ts";
 import { inputOf, type SchemaParts, storedFormOf } from "./stored-form.ts";
 import { partAt } from "./structure.ts";
@@ -187,10 +188,6 @@ export const anyValue: Codec<Value> = {
 /** A codec that writes a value which is already encoded, whatever it is given. */
 export function encodedAs(value: ReturnType<Codec<Value>["encode"]>, contentType: string): Codec<Value> {
   return { ...anyValue, contentType, encode: () => value };
-}
-
-export function isJsonType(contentType: string): boolean {
-  return /[/+]json\b/.test(contentType);
 }
 
 export function contentTypeOf<T>(codec: Codec<T>, value: T): string {

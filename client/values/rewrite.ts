@@ -5,16 +5,8 @@
 import { getOrCreate } from "../base/maps.ts";
 import type { Key } from "../base/types.ts";
 import { textOf } from "./bytes.ts";
-import {
-  anyValue,
-  type Codec,
-  contentTypeOf,
-  encodeValue,
-  isJsonType,
-  plainJson,
-  schemaOf,
-  textIn,
-} from "./codec.ts";
+import { anyValue, type Codec, contentTypeOf, encodeValue, plainJson, schemaOf, textIn } from "./codec.ts";
+import { isJsonType } from "./json-check.ts";
 import { parse, reject, stringify } from "./json-text.ts";
 import { LongNumbers } from "./long-numbers.ts";
 import {

@@ -75,5 +75,11 @@ describe.each(Object.entries(routes))("%s", (_, write) => {
   ])("stores as %s the value %j unchanged", async (type, text) => {
     expect(await write(Buffer.from(text), type, {})).toBe(200);
     expect(String(await stored())).toBe(text);
+    await expect(kv.scan({}).toArray()).resolves.toHaveLength(1);
   });
+});
+
+it("R131: the client parses the values that the router checks", async () => {
+  await routes.PUT?.(Buffer.from("[1]"), "Application/JSON", {});
+  expect((await kv.get("k"))?.value).toEqual([1]);
 });

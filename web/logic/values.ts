@@ -3,6 +3,7 @@
  * @module
  */
 import { isWellFormed, utf8Of } from "#client/internal";
+import { isJsonType } from "#client/shared";
 
 export type Format = "json" | "text" | "hex";
 
@@ -21,10 +22,6 @@ export function formatsOf(value: Uint8Array, contentType: string): readonly [For
   if (isJsonType(contentType)) return ["json", "text", "hex"];
   // Text that happens to be JSON can be read indented, but is edited as text.
   return /^\s*[[{]/.test(text) ? ["text", "json", "hex"] : ["text", "hex"];
-}
-
-function isJsonType(contentType: string): boolean {
-  return /^[^;]*[/+]json\s*(;|$)/i.test(contentType);
 }
 
 /** A warning about a value that has the content type of JSON, and is none. */

@@ -1,7 +1,8 @@
 /** Applies `--prefix` and `--content-type` to the rows of any source, and checks their JSON. @module */
 import { isUtf8 } from "node:buffer";
 import { byteLength, jsonBytesOf, type Row } from "#backup";
-import { contentTypeBytesMax, isJson, isJsonType, keyBytesMax } from "#proto";
+import { isJson, isJsonType } from "#client/shared";
+import { contentTypeBytesMax, keyBytesMax } from "#proto";
 import { plural, TextError } from "#runtime";
 import { type Setting, UsageError, type Values } from "../../args/setting.ts";
 import { bytesOf } from "../../output/values.ts";

@@ -1,4 +1,4 @@
-import { isJson, isJsonType } from "#proto";
+import { isJson, isJsonType } from "#client/shared";
 import { Problem } from "../api/problem.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { hasSwitch } from "./switches.ts";
