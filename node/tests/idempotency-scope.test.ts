@@ -324,6 +324,30 @@ describe("R70: a transaction's idempotency key does not depend on its keys", () 
     });
   });
 
+  it.each([
+    ["a transaction", { "idempotency-key": '"order"' }, {}],
+    [
+      "a function's commit",
+      { "idempotency-key": "first", "kvorum-commit-of": '"order"', "kvorum-results": "none" },
+      { "kvorum-results": "none" },
+    ],
+  ])("R132: finds the record that version 11 has for a quoted key of %s", async (_, former, more) => {
+    const cluster = new TokenCluster("range", 1);
+    onTestFinished(() => cluster.close());
+    await cluster.listenAll();
+    const repeat = { "idempotency-key": "second", "kvorum-commit-of": '"order"', ...more };
+    for (const [headers, claimsSinceMicros] of [
+      [former, undefined],
+      [repeat, cluster.clock.wallMicros()],
+    ] as const) {
+      // The router learns of the upgrade between the two requests.
+      const routes = cluster.front.routes.keyspace("default");
+      Object.assign(routes ?? {}, { descriptor: { ...routes?.descriptor, claimsSinceMicros } });
+      await cluster.send("root", "POST /v1/txn", { then: [{ increment: { key: "n", by: 1 } }] }, headers);
+    }
+    expect(await cluster.send("root", "GET /v1/kv/n")).toMatchObject({ text: "1" });
+  });
+
   it("tenants and scopes have their own keys, and a replaced token finds its records", async () => {
     const cluster = new TokenCluster("range", 1);
     onTestFinished(() => cluster.close());

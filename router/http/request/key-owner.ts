@@ -5,6 +5,7 @@ import type { Permissions, Scope } from "../auth/access.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { decodeBytes } from "./escapes.ts";
 import { unquoted } from "./idempotency-key.ts";
+import { hasSwitch } from "./switches.ts";
 
 type Writes = Pick<TxnRequest, "then" | "else">;
 
@@ -23,7 +24,10 @@ export function readTransactionKey(
   const commitOf = readSecondKey(exchange, "Kvorum-Commit-Of", id);
   if (id === undefined) return undefined;
   if (commitOf === undefined && kindOfId(Buffer.from(id)) === "generated") return undefined;
-  const owner = ownerOf(exchange, keyspace, commitOf ?? id, writes);
+  // Version 11 has kept the quotes of a key only for a function's commits, which request no results.
+  const keepsQuotes = hasSwitch(exchange, "Kvorum-Results", "none");
+  const key = commitOf ?? id;
+  const owner = ownerOf(exchange, keyspace, key, writes, keepsQuotes ? key : unquoted(key));
   return { ...owner, isAttempt: commitOf !== undefined, isKeyRoute: false };
 }
 
@@ -65,8 +69,9 @@ function readSecondKey({ headers }: Exchange, name: string, id: string | undefin
 function ownerOf(
   { headers, permissions }: Exchange,
   own: string,
-  formerKey: string,
+  key: string,
   writes: Writes,
+  formerKey = key,
 ): Omit<KeyOwner, "isAttempt" | "isKeyRoute"> {
   const scope = headers["kvorum-idempotency-scope"]?.toString() ?? "";
   const view = decodeBytes(scope) ?? Buffer.from(scope, "latin1");
@@ -77,7 +82,7 @@ function ownerOf(
   const names = [grants, used].map((some) => tenantOf(some, own, view));
   const tenants = [...new Set(names.map((name) => JSON.stringify(name)))];
   const formerName = JSON.stringify([tenantOf(grants, own, noBytes), scope, formerKey]);
-  return { key: unquoted(formerKey), view, tenants, formerKey, formerName };
+  return { key: unquoted(key), view, tenants, formerKey, formerName };
 }
 
 /** The narrowest come first. */
