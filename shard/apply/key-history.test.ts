@@ -16,7 +16,7 @@ import {
 } from "#proto";
 import { seededRandom } from "#runtime";
 import { OverlayBatch } from "#storage";
-import { splitBySize } from "../stats/split-keys.ts";
+import { SplitBySize } from "../stats/split-keys.ts";
 import { dataRange, versionsRange } from "../store/owned-rows.ts";
 import { absentRow } from "../store/past-rows.ts";
 import { allRows, metered } from "../store/ranges.ts";
@@ -206,8 +206,8 @@ describe("key history in a shard (R77)", () => {
     expect(shard.approximateSize()).toEqual({ keys: 4, bytes: total, versionBytes: large });
     f.write("p", { kind: "delete" });
     const spec = { ways: 2, partition: "range", slots: 0 } as const;
-    const suggested = splitBySize(f.node.engine, shard.currentDescriptor, spec);
-    expect(suggested.kind === "at" && suggested.boundaries.map(hexOf)).toEqual([hexOf(bytes("p"))]);
+    const suggested = new SplitBySize(f.node.engine, shard.currentDescriptor, spec).step();
+    expect(suggested?.kind === "at" && suggested.boundaries.map(hexOf)).toEqual([hexOf(bytes("p"))]);
     f.split("p");
     expect(f.shards.map((each) => each.approximateSize().isOneKey)).toEqual([undefined, true]);
   });

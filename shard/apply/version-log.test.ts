@@ -13,7 +13,7 @@ import {
   revisionOfRow,
 } from "#proto";
 import { largestHistoryKey } from "../stats/largest-key.ts";
-import { splitBySize } from "../stats/split-keys.ts";
+import { SplitBySize } from "../stats/split-keys.ts";
 import { isLatestChange } from "../store/latest-change.ts";
 import { recordsOf } from "../store/log-blocks.ts";
 import { allRows, metered } from "../store/ranges.ts";
@@ -278,8 +278,8 @@ describe("the version log (R142)", () => {
       expect(shard.approximateSize().versionBytes! / f.versionBytes).toBeCloseTo(1, 0);
       expect(latin1Of(largestHistoryKey(f.node.engine, shard.currentDescriptor)!)).toBe("p");
       const spec = { ways: 2, partition: "range", slots: 0 } as const;
-      const suggested = splitBySize(f.node.engine, shard.currentDescriptor, spec);
-      expect(suggested.kind === "at" && suggested.boundaries.map(latin1Of)).toEqual(["p"]);
+      const suggested = new SplitBySize(f.node.engine, shard.currentDescriptor, spec).step();
+      expect(suggested?.kind === "at" && suggested.boundaries.map(latin1Of)).toEqual(["p"]);
     },
   );
 

@@ -40,7 +40,7 @@ import type { ReportLease } from "../leases/ended-leases.ts";
 import { Locking } from "../locking/locking.ts";
 import type { LockStats } from "../locking/stats.ts";
 import type { ReadCounts, ShardLoad } from "../stats/load.ts";
-import { type SplitSpec, type SplitSuggestion, splitByLoad, splitBySize } from "../stats/split-keys.ts";
+import { SplitBySize, type SplitSpec, type SplitSuggestion, splitByLoad } from "../stats/split-keys.ts";
 import type { KeyOrder } from "../store/key-order.ts";
 import { CutHandler, snapshotSettingsOf } from "./cuts/cut-handler.ts";
 import type { CutOrigin } from "./cuts/cut-places.ts";
@@ -125,6 +125,7 @@ export class ShardService implements StateMachineFactory {
   #throttles: readonly ReadThrottle[] = [];
   #reportDetached: ShardEvents["leaseLeft"] | undefined;
   #clockBad = false;
+  #isClosed = false;
   #draining = false;
 
   constructor(options: ShardServiceOptions) {
@@ -255,6 +256,7 @@ export class ShardService implements StateMachineFactory {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#expiry.close();
     this.pauses.close();
     this.#changeLogCleaner.close();
@@ -461,16 +463,24 @@ export class ShardService implements StateMachineFactory {
     spec: SplitSpec & { readonly by: "size" | "load" },
     done: (suggestion: SplitSuggestion) => void,
   ): void {
-    const { engine } = this.#options;
-    const suggest = (): SplitSuggestion => {
+    const { engine, clock } = this.#options;
+    let bySize: SplitBySize | undefined;
+    const step = (): SplitSuggestion | undefined => {
       const shard = this.#shards.get(group);
       if (shard === undefined) return { kind: "blocked", reason: "this node has no replica of the shard" };
       const { descriptor, load } = shard;
-      return spec.by === "size"
-        ? splitBySize(engine, descriptor, spec)
-        : splitByLoad(load.sample.keys, descriptor, spec);
+      if (spec.by === "load") return splitByLoad(load.sample.keys, descriptor, spec);
+      if (bySize?.shard !== descriptor) bySize = new SplitBySize(engine, descriptor, spec);
+      return bySize.step();
     };
-    whenFetched(engine.fetches, "split keys", suggest, done);
+    const takeTurn = (): void => {
+      if (this.#isClosed) return;
+      whenFetched(engine.fetches, "split keys", step, (suggestion) => {
+        if (suggestion === undefined) clock.after(0, takeTurn);
+        else done(suggestion);
+      });
+    };
+    takeTurn();
   }
 
   #closedReason(shard: ShardDescriptor): string | undefined {

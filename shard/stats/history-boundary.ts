@@ -11,7 +11,7 @@ import type { VersionLog } from "../store/version-log.ts";
 import { VersionReader } from "../store/version-reader.ts";
 import { boundaryAfter, boundaryBefore } from "./deleted-runs.ts";
 import { sizeQuantiles } from "./size-quantiles.ts";
-import { rangeBoundaries } from "./split-keys.ts";
+import { rangeBoundary } from "./split-keys.ts";
 
 /** Limits the search for a lasting key. A range with more live rows is not nearly empty, and may be cut. */
 const searchLimits = { limit: 64, maxBytes: 4 * 1024 * 1024 };
@@ -48,7 +48,7 @@ export function historyBoundary(search: HistorySearch): Uint8Array | undefined {
 
 function keyCandidates(search: HistorySearch, rows: StoredRows): Candidates {
   const { shard } = search;
-  const [middle] = rangeBoundaries(rows, shard, 2);
+  const middle = rangeBoundary(rows, shard, sizeQuantiles(rows, shard), 1 / 2, 2);
   if (middle === undefined || !isInside(middle, shard)) return [];
   const queue = queueRangeOf(middle);
   if (queue !== undefined) return [queue.start, queue.end];

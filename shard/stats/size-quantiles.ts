@@ -12,19 +12,19 @@ const exactRows = 2048;
 const exactBytes = 4 * 1024 * 1024;
 /** The search ends once it is this close, as a share of the shard's bytes. */
 const precision = 0.01;
-/** One round of the search resolves this many key bytes after the common prefix of its bounds. */
+/** The middle of two keys is computed from this many bytes after their common prefix. */
 const searchedBytes = 6;
-/** Keys with many levels of long prefixes need a round for each. */
-const roundsMax = 8;
+/** Limits the search among keys that each extend the one before, where a bisection removes only one. */
+const depthMax = 128;
 
 /** Returns the key that about this share of a shard's bytes precedes; undefined if there are too few keys. */
-type KeyAtShare = (share: number) => Uint8Array | undefined;
+export type KeyAtShare = (share: number) => Uint8Array | undefined;
 
 export function sizeQuantiles(rows: StoredRows, shard: KeyRange): KeyAtShare {
   const sizes = rows.keySizes(shard, { limit: exactRows, maxBytes: exactBytes });
   if (sizes !== undefined) return (share) => exactKeyAt(sizes, share);
-  const bytes = rows.bytes(shard);
-  return (share) => keyAt(rows, shard, share * bytes, bytes);
+  const whole = { keys: shard, startBytes: 0, endBytes: rows.bytes(shard) };
+  return (share) => keyAt(rows, whole, share * whole.endBytes);
 }
 
 function exactKeyAt(sizes: readonly KeySize[], share: number): Uint8Array | undefined {
@@ -38,39 +38,47 @@ function exactKeyAt(sizes: readonly KeySize[], share: number): Uint8Array | unde
   return sizes.length > 1 ? sizes.at(-1)?.key.slice() : undefined;
 }
 
+/** A range of a shard's keys, with the bytes that precede its start and its end. */
+interface Interval {
+  readonly keys: KeyRange;
+  readonly startBytes: number;
+  readonly endBytes: number;
+  /** All searches in a shard bisect the same intervals, so each is measured once. Empty for a single key. */
+  halves?: readonly [Interval, Interval] | readonly [];
+}
+
 /** Finds by binary search the key that about `bytes` of the shard precede. */
-function keyAt(rows: StoredRows, shard: KeyRange, bytes: number, totalBytes: number): Uint8Array | undefined {
-  // The key is in `range`, and these many bytes precede the range's start and its end.
-  let range = shard;
-  let startBytes = 0;
-  let endBytes = totalBytes;
-  const isNarrow = (): boolean => endBytes - startBytes <= precision * totalBytes;
-  for (let round = 0; round < roundsMax && !isNarrow(); round++) {
-    const first = rows.edgeKey(range, "first");
-    const last = rows.edgeKey(range, "last");
-    if (first === undefined || last === undefined || compareBytes(first, last) === 0) break;
-    let shared = 0;
-    while (shared < first.length && first[shared] === last[shared]) shared += 1;
-    let low = uintAt(first, shared, searchedBytes);
-    let high = uintAt(last, shared, searchedBytes) + 1;
-    while (high - low > 1 && !isNarrow()) {
-      const middle = Math.floor((low + high) / 2);
-      const key = keyOf(first, shared, middle);
-      const keyBytes = rows.bytes({ ...shard, end: key });
-      if (keyBytes < bytes) {
-        low = middle;
-        startBytes = keyBytes;
-        range = { ...range, start: key };
-      } else {
-        high = middle;
-        endBytes = keyBytes;
-        range = { ...range, end: key };
-      }
-    }
+function keyAt(rows: StoredRows, whole: Interval, bytes: number): Uint8Array | undefined {
+  const shard = whole.keys;
+  let interval = whole;
+  for (let depth = 0; depth < depthMax; depth++) {
+    if (interval.endBytes - interval.startBytes <= precision * whole.endBytes) break;
+    interval.halves ??= bisect(rows, shard, interval);
+    const [lower, upper] = interval.halves;
+    if (lower === undefined || upper === undefined) break;
+    interval = lower.endBytes < bytes ? upper : lower;
   }
-  const next = range.end === shard.end ? undefined : rows.edgeKey({ ...shard, start: range.end }, "first");
+  const { end } = interval.keys;
+  const next = end === shard.end ? undefined : rows.edgeKey({ ...shard, start: end }, "first");
   // Without one, the last key holds most of the bytes, usually in its versions.
   return next ?? lastOfSeveral(rows, shard);
+}
+
+/** Divides an interval midway between its first and its last key, so that both halves have a key. */
+function bisect(
+  rows: StoredRows,
+  shard: KeyRange,
+  { keys, startBytes, endBytes }: Interval,
+): NonNullable<Interval["halves"]> {
+  const first = rows.edgeKey(keys, "first");
+  const last = rows.edgeKey(keys, "last");
+  if (first === undefined || last === undefined || compareBytes(first, last) === 0) return [];
+  const middle = middleOf(first, last);
+  const middleBytes = rows.bytes({ ...shard, end: middle });
+  return [
+    { keys: { ...keys, end: middle }, startBytes, endBytes: middleBytes },
+    { keys: { ...keys, start: middle }, startBytes: middleBytes, endBytes },
+  ];
 }
 
 function lastOfSeveral(rows: StoredRows, shard: KeyRange): Uint8Array | undefined {
@@ -79,10 +87,15 @@ function lastOfSeveral(rows: StoredRows, shard: KeyRange): Uint8Array | undefine
   return first !== undefined && last !== undefined && compareBytes(first, last) < 0 ? last : undefined;
 }
 
-/** The lowest key that has the first `shared` bytes of `first`, and then the bytes of `value`. */
-function keyOf(first: Uint8Array, shared: number, value: number): Uint8Array {
+/** A key above `first`, and at most `last`. */
+function middleOf(first: Uint8Array, last: Uint8Array): Uint8Array {
+  let shared = 0;
+  while (shared < first.length && first[shared] === last[shared]) shared += 1;
+  const low = uintAt(first, shared, searchedBytes);
+  const high = uintAt(last, shared, searchedBytes);
+  if (low === high) return last;
   const key = Buffer.alloc(shared + searchedBytes);
   key.set(first.subarray(0, shared), 0);
-  key.writeUIntBE(value, shared, searchedBytes);
+  key.writeUIntBE(Math.ceil((low + high) / 2), shared, searchedBytes);
   return key.subarray(0, key.findLastIndex((byte) => byte !== 0) + 1);
 }

@@ -1,11 +1,11 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { compareBytes, dataKey, inRange, latin1Of, type ShardDescriptor, slotBoundary } from "#proto";
 import { VirtualClock } from "#runtime";
 import type { Engine } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { testDescriptor } from "../testing/replica-fixture.ts";
 import type { KeySpan } from "./load-sample.ts";
-import { type SplitSuggestion, splitByLoad, splitBySize } from "./split-keys.ts";
+import { SplitBySize, type SplitSpec, type SplitSuggestion, splitByLoad } from "./split-keys.ts";
 
 const none = new Uint8Array(0);
 const whole: ShardDescriptor = { ...testDescriptor, start: none, end: none };
@@ -15,6 +15,14 @@ const text = (suggested: SplitSuggestion): string[] =>
   suggested.kind === "at"
     ? suggested.boundaries.map((key) => Buffer.from(key).toString())
     : [suggested.reason];
+
+function splitBySize(engine: Engine, shard: ShardDescriptor, spec: SplitSpec): SplitSuggestion {
+  const split = new SplitBySize(engine, shard, spec);
+  for (;;) {
+    const suggested = split.step();
+    if (suggested !== undefined) return suggested;
+  }
+}
 
 function filled(keys: readonly Uint8Array[], valueBytes = 10): Engine {
   const engine = openMemory(new MemoryDisk(2 ** 40), { clock: new VirtualClock() });
@@ -58,6 +66,27 @@ describe("splits by size", () => {
     const at = Number(middle?.slice(5));
     expect(at).toBeGreaterThan(8_500);
     expect(at).toBeLessThan(11_500);
+  });
+
+  it("R13: into many shards cost no more in one step than into two, and share their estimates", () => {
+    const engine = filled(
+      Array.from({ length: 3_000 }, (_, i) => Buffer.from(`t${i % 7}/orders/2027-01-${i}`)),
+    );
+    const estimates = vi.spyOn(engine, "approximateSize");
+    const costsOf = (ways: number): number[] => {
+      const split = new SplitBySize(engine, whole, range(ways));
+      const costs = [];
+      for (let isDone = false; !isDone; estimates.mockClear()) {
+        isDone = split.step() !== undefined;
+        costs.push(estimates.mock.calls.length);
+      }
+      return costs;
+    };
+    const [halving = 0] = costsOf(2);
+    const costs = costsOf(64);
+    expect(Math.max(...costs)).toBeLessThanOrEqual(2 * halving);
+    expect(costs.reduce((sum, cost) => sum + cost)).toBeLessThan(8 * costs.length);
+    expect(text(splitBySize(engine, whole, range(64))).length).toBeGreaterThan(55);
   });
 
   it("find the middle behind a long prefix that not all keys have", () => {

@@ -17,7 +17,7 @@ import { StoredRows } from "../store/stored-sizes.ts";
 import { boundaryBetween, groupPrefix, sharedGroups } from "./key-groups.ts";
 import { loadBoundaries } from "./load-boundaries.ts";
 import type { KeySpan } from "./load-sample.ts";
-import { sizeQuantiles } from "./size-quantiles.ts";
+import { type KeyAtShare, sizeQuantiles } from "./size-quantiles.ts";
 
 /** Where a shard should be split, or why it cannot be. */
 export type SplitSuggestion =
@@ -37,31 +37,80 @@ export interface SplitSpec {
 /** How far a boundary may move, as a fraction of one part's bytes, to keep a group of keys together. */
 const tolerance = 0.4;
 
-/** Boundaries between parts of about equal bytes. */
-export function splitBySize(engine: Engine, shard: ShardDescriptor, spec: SplitSpec): SplitSuggestion {
-  const blocked = checkSplittable(shard, spec);
-  if (blocked !== undefined) return blocked;
-  const ofLive = spec.isLive && divide(new StoredRows(engine, shard, "live"), shard, spec);
-  return ofLive?.kind === "at" ? ofLive : divide(new StoredRows(engine, shard, "all"), shard, spec);
+/**
+ * Finds the boundaries between parts of about equal bytes. Each step finds one, so a step of a split into
+ * many shards costs no more than a split into two (R13).
+ */
+export class SplitBySize {
+  readonly shard: ShardDescriptor;
+  readonly #engine: Engine;
+  readonly #spec: SplitSpec;
+  #search: BoundarySearch;
+
+  constructor(engine: Engine, shard: ShardDescriptor, spec: SplitSpec) {
+    this.shard = shard;
+    this.#engine = engine;
+    this.#spec = spec;
+    this.#search = this.#searchOf(spec.isLive ? "live" : "all");
+  }
+
+  /**
+   * A step that misses rows may be repeated (R101).
+   * @returns undefined if another step must follow
+   */
+  step(): SplitSuggestion | undefined {
+    const { shard } = this;
+    const { ways, partition } = this.#spec;
+    const blocked = checkSplittable(shard, this.#spec);
+    if (blocked !== undefined) return blocked;
+    const search = this.#search;
+    const { rows, found } = search;
+    search.keyAtShare ??= sizeQuantiles(rows, shard);
+    const share = (found.length + 1) / ways;
+    found.push(
+      partition === "range"
+        ? rangeBoundary(rows, shard, search.keyAtShare, share, ways)
+        : search.keyAtShare(share),
+    );
+    if (found.length < ways - 1) return undefined;
+    const suggested = this.#suggestionOf(found.filter((key) => key !== undefined));
+    if (suggested.kind === "at" || search.selection === "all") return suggested;
+    this.#search = this.#searchOf("all");
+    return undefined;
+  }
+
+  #searchOf(selection: BoundarySearch["selection"]): BoundarySearch {
+    return { selection, rows: new StoredRows(this.#engine, this.shard, selection), found: [] };
+  }
+
+  #suggestionOf(keys: readonly Uint8Array[]): SplitSuggestion {
+    const spec = this.#spec;
+    if (spec.partition === "range")
+      return suggestion(keys, this.shard, "the shard has too few keys to split");
+    return keys.length === 0 ? evenSlots(this.shard, spec) : rounded(keys, this.shard, spec);
+  }
 }
 
-function divide(rows: StoredRows, shard: ShardDescriptor, spec: SplitSpec): SplitSuggestion {
-  if (spec.partition === "range")
-    return suggestion(rangeBoundaries(rows, shard, spec.ways), shard, "the shard has too few keys to split");
-  const keyAtShare = sizeQuantiles(rows, shard);
-  const found = quantiles(spec.ways).flatMap((share) => keyAtShare(share) ?? []);
-  return found.length === 0 ? evenSlots(shard, spec) : rounded(found, shard, spec);
+interface BoundarySearch {
+  readonly selection: "live" | "all";
+  readonly rows: StoredRows;
+  /** The result of each step so far. */
+  readonly found: (Uint8Array | undefined)[];
+  keyAtShare?: KeyAtShare;
 }
 
-/** The keys that divide the rows of a range shard about evenly. They may repeat, or equal its start. */
-export function rangeBoundaries(rows: StoredRows, shard: KeyRange, ways: number): Uint8Array[] {
-  const keyAtShare = sizeQuantiles(rows, shard);
+/** The key that about `share` of a range shard's bytes precede. It may equal the shard's start. */
+export function rangeBoundary(
+  rows: StoredRows,
+  shard: KeyRange,
+  keyAtShare: KeyAtShare,
+  share: number,
+  ways: number,
+): Uint8Array | undefined {
   const slack = tolerance / ways;
-  return quantiles(ways).flatMap((share) => {
-    const [low, middle, high] = [share - slack, share, share + slack].map(keyAtShare);
-    if (low === undefined || middle === undefined || high === undefined) return middle ?? [];
-    return groupEdgeNear(rows, shard, { low, middle, high });
-  });
+  const [low, middle, high] = [share - slack, share, share + slack].map(keyAtShare);
+  if (low === undefined || middle === undefined || high === undefined) return middle;
+  return groupEdgeNear(rows, shard, { low, middle, high });
 }
 
 /** Boundaries between parts that get about equal shares of the sampled requests, if that gains anything. */
@@ -133,11 +182,7 @@ function rounded(
 
 function evenSlots(shard: ShardDescriptor, { ways, slots }: SplitSpec): SplitSuggestion {
   const { first, end } = slotsOf(shard, slots);
-  const boundaries = quantiles(ways).map((share) => slotBoundary(first + Math.round(share * (end - first))));
+  const shares = Array.from({ length: ways - 1 }, (_, i) => (i + 1) / ways);
+  const boundaries = shares.map((share) => slotBoundary(first + Math.round(share * (end - first))));
   return suggestion(boundaries, shard, "the shard has too few slots");
-}
-
-/** The inner boundaries of `ways` equal parts of the interval from 0 to 1. */
-function quantiles(ways: number): number[] {
-  return Array.from({ length: Math.max(0, ways - 1) }, (_, i) => (i + 1) / ways);
 }
