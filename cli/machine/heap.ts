@@ -15,6 +15,8 @@ const streamSemiSpaceBytes = 16 * mebibyte;
 const budgetPerBufferGrowth = 32;
 /** A stream's young buffers exceed that limit all the time, although they need no full collection. */
 const fullCollectionIntervalMsMin = 5_000;
+/** Node cuts small buffers from blocks of this size, and a buffer that is kept retains its block (ADR 34). */
+const bufferPoolBytes = 4 * 1024;
 
 /**
  * Lets the old generation grow to four times its live size, V8's own maximum, before a full collection; or to
@@ -34,6 +36,7 @@ export function sizeHeapForServer(memoryBytes: number | undefined): void {
   setFlagsFromString(`--heap-growing-percent=${percentMax}`);
   setFlagsFromString(`--incremental-marking-soft-trigger=${markingTriggerPercent}`);
   setFlagsFromString("--no-maglev-destroy-on-background");
+  Buffer.poolSize = bufferPoolBytes;
   if (memoryBytes === undefined) return;
   limitOldGeneration(memoryBytes, percentMax);
   limitSemiSpace(memoryBytes / budgetPerSemiSpace);

@@ -80,6 +80,20 @@ it("a small memory budget limits the buffers that await a full collection", asyn
   expect(roomy).toBeGreaterThan(boundMib);
 });
 
+it("a small buffer that is kept retains little of the larger ones around it", async () => {
+  const code = `import * as heap from "./dist/cli/machine/heap.js";
+    heap.sizeHeapForServer(undefined);
+    const keys = Array.from({ length: 1_024 }, (_, n) => {
+      for (const bytes of [20_000, 20_000, 20_000, 2_000, 2_000]) Buffer.allocUnsafe(bytes);
+      return Buffer.from("key " + n);
+    });
+    const blocks = new Set(keys.map((key) => key.buffer));
+    console.log(blocks.values().reduce((sum, block) => sum + block.byteLength, 0));`;
+  const mib = await mibPrintedBy(code, []);
+  expect(mib).toBeGreaterThan(0);
+  expect(mib).toBeLessThan(5);
+});
+
 /** @returns the peak of V8's allocations outside the heap, in MiB, while many functions turn hot at once */
 function compilerMibAfter(call: string) {
   const code = `import { getHeapStatistics } from "node:v8";
