@@ -4,7 +4,7 @@
  * @module
  */
 import { setTimeout as delay } from "node:timers/promises";
-import { type BehindRange, Kvorum, KvorumError, op } from "#client";
+import { type BehindRange, type Entry, Kvorum, KvorumError, op } from "#client";
 import { Cluster } from "../support/launcher/cluster.ts";
 import type { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
@@ -57,7 +57,10 @@ export async function deadShardDrill(scope: Scope, options: DeadShardOptions): P
   const { outageMs, say } = options;
   const { cluster, shard } = await arrange(scope, options);
   const url = cluster.member("n1").client.url;
-  const [retrying, strict] = [new Kvorum(url), new Kvorum({ url, retry: false, timeout: "5s" })];
+  // The outage lasts until every healthy call has ended, so a call that waits for it fails with any timeout.
+  const retrying = new Kvorum({ url, timeout: "60s" });
+  const strict = new Kvorum({ url, timeout: "60s", retry: false });
+  const failing = new Kvorum({ url, timeout: "5s", retry: false });
   const watch = await Watch.open(retrying);
   scope.defer(async () => watch.close());
 
@@ -67,11 +70,11 @@ export async function deadShardDrill(scope: Scope, options: DeadShardOptions): P
   const isOver = (): boolean => backlog.isClearFor(outageMs - noticeMs) && watch.behind.length > 0;
   const healthyClient = (): Kvorum => (backlog.isClearFor(0) ? strict : retrying);
   const burst = [...Array(80).fill(small), ...Array(8).fill(large)].map((value, n) =>
-    strict.put(`d/burst/${n}`, value).catch(() => {}),
+    failing.put(`d/burst/${n}`, value).catch(() => {}),
   );
   const watched: Load = ["watched put", 200, (kv, n) => watch.put(kv, `${n % 2 === 0 ? "a" : "z"}/w/${n}`)];
   const [dead, healthy] = await Promise.all([
-    Promise.all(deadLoads.map((load) => repeat(load, () => strict, options.pace, isOver))),
+    Promise.all(deadLoads.map((load) => repeat(load, () => failing, options.pace, isOver))),
     Promise.all(
       [...healthyLoads, watched].map((load) =>
         repeat(backlog.track(load), healthyClient, options.pace, isOver),
@@ -91,7 +94,9 @@ export async function deadShardDrill(scope: Scope, options: DeadShardOptions): P
   await until("the shard serves again", () => watch.put(retrying, "d/w/after"));
   await until("the watch has caught up", () => watch.isComplete && watch.behind.length === 0);
   say(`the watch has delivered ${watch.delivered.length} changes`);
-  if (new Set(watch.delivered).size < watch.delivered.length) violations.push("the watch repeats a change");
+  // A put that has timed out may have been applied beside its repeat, with another revision.
+  const changes = new Set(watch.delivered.map(({ key, revision }) => `${key} ${revision}`));
+  if (changes.size < watch.delivered.length) violations.push("the watch repeats a change");
   cluster.assertAlive();
   return violations;
 }
@@ -186,7 +191,8 @@ async function repeat(
   };
   for (let n = 0, nextMs = performance.now(); !isOver(); n++) {
     calls.push(timed(n));
-    nextMs += everyMs * pace;
+    // After a pause of the machine, the missed calls together would exceed the limits, even without an outage.
+    nextMs = Math.max(nextMs + everyMs * pace, performance.now());
     await delay(Math.max(0, nextMs - performance.now()));
   }
   await Promise.all(calls);
@@ -203,7 +209,7 @@ function describe({ name, durationsMs, failures }: Result): string {
 
 /** A plain watch of keys in the failing shard and in its two neighbours. */
 class Watch {
-  readonly delivered: string[] = [];
+  readonly delivered: Pick<Entry, "key" | "revision">[] = [];
   behind: readonly BehindRange[] = [];
   readonly #acknowledged: string[] = [];
   readonly #closed = new AbortController();
@@ -215,7 +221,7 @@ class Watch {
   }
 
   get isComplete(): boolean {
-    const delivered = new Set(this.delivered);
+    const delivered = new Set(this.delivered.map(({ key }) => key));
     return this.#acknowledged.every((key) => delivered.has(key));
   }
 
@@ -240,7 +246,7 @@ class Watch {
       signal: this.#closed.signal,
     })) {
       if (change.type === "ready") ready();
-      if (change.type === "put") this.delivered.push(change.entry.key);
+      if (change.type === "put") this.delivered.push(change.entry);
     }
   }
 }

@@ -6,7 +6,11 @@ import { testScope } from "../support/launcher/test-scope.ts";
 const scope = testScope();
 
 it("R111: a shard without a quorum stops no write, scan or watch of its leader's other shards", async () => {
-  expect(await deadShardDrill(scope, { outageMs: 10_000, inflightMib: 8, pace: 3, say: () => {} })).toEqual(
-    [],
-  );
+  const violations = await deadShardDrill(scope, {
+    outageMs: 10_000,
+    inflightMib: 8,
+    pace: 3,
+    say: () => {},
+  });
+  expect(violations, violations.join("; ")).toEqual([]);
 });
