@@ -130,15 +130,17 @@ describe("NATS", () => {
     expect(received[0]).toBe(received[1]);
   });
 
-  it("repeated attempts at a frozen server leave only one socket open", async () => {
+  it("repeated attempts at a frozen server leave no socket open", async () => {
     const port = await freePorts(1);
     const sockets: Socket[] = [];
     const frozen = createServer((socket) => sockets.push(socket.resume())).listen(port, "127.0.0.1");
     const url = `nats://127.0.0.1:${port}`;
     const dialer = new NatsDialer({ servers: [url], name: "1", logger: silentLogger });
     expect([await dialer.tryServer(url), await dialer.tryServer(url)]).toEqual([undefined, undefined]);
-    await until(() => sockets[1]?.closed === true, "the end of the second socket");
-    sockets[0]?.destroy();
+    await until(
+      () => sockets.length === 2 && sockets.every(({ closed }) => closed),
+      "the end of both sockets",
+    );
     frozen.close();
     await start(port);
     const wire = await dialer.tryServer(url);

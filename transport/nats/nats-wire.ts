@@ -1,11 +1,9 @@
-import { connect as connectSocket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import {
   type ConnectionOptions,
   connect,
   errors,
   type NatsConnection,
-  NatsConnectionImpl,
   type Server,
   type Subscription,
 } from "@nats-io/transport-node";
@@ -25,7 +23,6 @@ export interface NatsOptions extends NatsAccess {
   readonly onDenied?: (denial: Denial) => void;
 }
 
-const defaultPort = 4222;
 const dialTimeoutMs = 2_000;
 const retryEveryMs = 100;
 const closeFlushMs = 500;
@@ -38,8 +35,6 @@ const maxPayloadBytesMin = 16 * 1024;
 export class NatsDialer {
   readonly #options: NatsOptions;
   readonly #client: ConnectionOptions;
-  /** The servers whose last attempt has timed out. */
-  readonly #silent = new Set<string>();
 
   /** @throws Error if a file of the credentials is unreadable or invalid */
   constructor(options: NatsOptions) {
@@ -59,30 +54,13 @@ export class NatsDialer {
 
   /** Makes one attempt. Returns undefined if it fails. */
   async tryServer(server: string): Promise<ServerWire | undefined> {
-    // The client leaves its socket open after a timeout, so each attempt at a frozen server would leak one.
-    if (this.#silent.has(server) && !(await responds(server, this.#options))) return undefined;
-    this.#silent.delete(server);
     try {
       return await wireOf(await connect({ ...this.#client, servers: [server] }), this.#options);
     } catch (error) {
-      if (error instanceof errors.TimeoutError) this.#silent.add(server);
       this.#options.logger.debug({ err: error, server }, "a NATS server is not reachable");
       return undefined;
     }
   }
-}
-
-function responds(server: string, { tls }: NatsAccess): Promise<boolean> {
-  const { hostname, port } = new URL(server);
-  const host = hostname.replaceAll(/[[\]]/g, "");
-  const socket = connectSocket({ host, port: Number(port || defaultPort), timeout: dialTimeoutMs }).unref();
-  // A server that expects TLS first sends no greeting, but it closes the connection after anything else.
-  const isFirst = tls?.isHandshakeFirst === true;
-  if (isFirst) socket.write("PING\r\n");
-  return new Promise((resolve) => {
-    for (const event of ["data", "error", "timeout"]) socket.on(event, () => socket.destroy());
-    socket.on("close", () => resolve(socket.bytesRead > 0 || (isFirst && socket.readableEnded)));
-  });
 }
 
 async function connectToAny(client: ConnectionOptions, options: NatsOptions): Promise<ServerWire> {
@@ -178,15 +156,6 @@ function leastRecentlyTried(servers: readonly Server[]): Server | null {
     (least, server) => (least === null || server.lastConnect < least.lastConnect ? server : least),
     null,
   );
-}
-
-/**
- * Force-closes the connection to a server that no longer responds to pings. The client would wait for its
- * send buffer to drain, which never happens with a hung server.
- */
-function forceClose(connection: NatsConnection): void {
-  if (!(connection instanceof NatsConnectionImpl)) return;
-  void connection.protocol.transport.close(new Error("the NATS server does not respond to pings"));
 }
 
 /** The handlers of one subject. The list is replaced, not changed, because a handler may unsubscribe. */
@@ -328,7 +297,6 @@ class NatsWire implements ServerWire {
     for await (const status of this.#connection.status()) {
       if (status.type === "disconnect") this.#setConnected(false);
       else if (status.type === "reconnect") this.#setConnected(true);
-      else if (status.type === "staleConnection") forceClose(this.#connection);
       else if (status.type === "error") this.#onError(status.error);
     }
   }
