@@ -3,6 +3,16 @@ import { BackupError } from "../base/errors.ts";
 /** S3 allows 1,024 bytes in a key, and the names of an archive need fewer than 100. */
 const pathLengthMax = 900;
 
+/** The domains of the partitions of AWS other than the main one, by the start of their regions' names. */
+const domains: Readonly<Record<string, string>> = {
+  "cn-": "amazonaws.com.cn",
+  "eusc-": "amazonaws.eu",
+  "eu-isoe-": "cloud.adc-e.uk",
+  "us-iso-": "c2s.ic.gov",
+  "us-isob-": "sc2s.sgov.gov",
+  "us-isof-": "csp.hci.ic.gov",
+};
+
 /** The variables of a process's environment. */
 export type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -74,7 +84,7 @@ export function s3LocationOf(url: string, environment: Variables, settings: S3Se
     );
   if (!/^[a-z\d][a-z\d-]{0,62}$/i.test(region))
     throw new BackupError("usage", "AWS_REGION: expected a name such as eu-west-1");
-  const endpoint = given ?? `https://s3.${region}.amazonaws.com`;
+  const endpoint = given ?? `https://s3.${region}.${domainOf(region)}`;
   if (
     !/^https?:\/\/(?:[a-z\d][\w.-]*|\[[\da-f:.]+\])(?::\d+)?\/?$/i.test(endpoint) ||
     !URL.canParse(endpoint)
@@ -94,6 +104,10 @@ export function s3LocationOf(url: string, environment: Variables, settings: S3Se
     caPath: usesTls ? variable("CA_BUNDLE") : undefined,
     encryptionHeaders: encryptionHeadersOf(settings),
   };
+}
+
+function domainOf(region: string): string {
+  return Object.entries(domains).find(([start]) => region.startsWith(start))?.[1] ?? "amazonaws.com";
 }
 
 /**
