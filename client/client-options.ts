@@ -12,6 +12,7 @@ import {
 import { msOf } from "./arguments/duration.ts";
 import { badAddress, badParameter } from "./base/errors.ts";
 import type { Fetch, Seams } from "./base/seams.ts";
+import type { TlsOptions } from "./base/tls.ts";
 import type { Tracer } from "./base/tracer.ts";
 import type { Duration } from "./base/types.ts";
 import { Caller } from "./requests/caller.ts";
@@ -24,6 +25,7 @@ import {
 } from "./requests/transport/defaults.ts";
 import { readVariable } from "./requests/transport/environment.ts";
 import type { HttpFetch } from "./requests/transport/http.ts";
+import type { TransportOptions } from "./requests/transport/node-transport.ts";
 import { outsideTransaction } from "./transactions/outside-writes.ts";
 
 const timeoutMsDefault = 10_000;
@@ -66,10 +68,11 @@ export interface KvorumOptions {
    */
   readonly discovery?: boolean | undefined;
   /**
-   * Replaces the built-in transport, which is undici's global dispatcher in Node, and the global `fetch`
-   * elsewhere.
+   * Replaces the built-in transport, which is `node:http` in Node, and the global `fetch` elsewhere.
    */
   readonly fetch?: Fetch | undefined;
+  /** The authorities and the client's certificate for TLS. Only in Node, and without `fetch`. */
+  readonly tls?: TlsOptions | undefined;
   /** Traces calls, transactions and jobs: `openTelemetry()` of `kvorum/opentelemetry`. */
   readonly tracer?: Tracer | undefined;
   /** Replaces the clock, timers, randomness and the receiver of warnings. `kvorum/testing` uses this. */
@@ -111,6 +114,8 @@ const table: Table<KvorumOptions> = {
   leaderRouting: toggle,
   discovery: toggle,
   fetch: hook,
+  // The transport checks the fields.
+  tls: nullable(unchecked),
   tracer: nullable(is("the result of openTelemetry() of kvorum/opentelemetry", isTracer)),
   // An undefined `soon` has a meaning: it replaces the default.
   seams: nullable((value, own, warn) => {
@@ -151,14 +156,18 @@ function asOwnCallback<Args extends unknown[], R>(run: (...args: Args) => R): (.
   return (...args) => outsideTransaction(() => run(...args));
 }
 
-/** Returns the transport of a client that has no option `fetch`. */
-type TransportFactory = (batching: boolean, nowMs: Seams["nowMs"]) => HttpFetch;
+/** What a client without the option `fetch` uses in Node. */
+interface BuiltIn {
+  readonly seams: Partial<Seams>;
+  /** @throws KvorumError `bad_parameter` if the TLS options are invalid */
+  transport(options: TransportOptions): HttpFetch;
+}
 
-let builtInTransport: TransportFactory = () => defaultFetch;
+let inNode: BuiltIn | undefined;
 
-/** Only `node.ts` calls this, while it loads. No other entry point may import undici. */
-export function setBuiltInTransport(factory: TransportFactory): void {
-  builtInTransport = factory;
+/** Only `node.ts` calls this, while it loads. */
+export function setBuiltIn(builtIn: BuiltIn): void {
+  inNode = builtIn;
 }
 
 export function callerFor({
@@ -167,16 +176,23 @@ export function callerFor({
   token = readVariable("KVORUM_TOKEN"),
   ...options
 }: KvorumOptions): Caller {
-  const seams = { ...defaultSeams, ...options.seams };
-  const custom = options.fetch ?? seams.fetch;
-  const { batching = true } = options;
+  const { batching = true, tls } = options;
+  const simulated = options.seams?.fetch;
+  const custom = options.fetch ?? simulated;
+  const builtIn = custom ? undefined : inNode;
+  if (tls !== undefined && !builtIn && !simulated)
+    throw badParameter("Kvorum: options.tls needs Node and no option fetch; set TLS up in your fetch");
+  const seams = { ...defaultSeams, ...builtIn?.seams, ...options.seams };
+  const transport = custom
+    ? overFetch(asOwnCallback(custom), !simulated)
+    : builtIn?.transport({ tls, batching, nowMs: seams.nowMs });
   return new Caller({
     urls: addressesOf(urls),
     token: typeof token === "function" ? asOwnCallback(token) : () => token || undefined,
     timeoutMs: options.timeout === undefined ? timeoutMsDefault : msOf(options.timeout),
     retry: options.retry ?? true,
     seams,
-    fetch: custom === undefined ? builtInTransport(batching, seams.nowMs) : overFetch(asOwnCallback(custom)),
+    fetch: transport ?? defaultFetch,
     batching,
     leaderRouting: options.leaderRouting ?? true,
     discovery: options.discovery ?? false,

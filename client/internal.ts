@@ -1,6 +1,6 @@
 /**
  * What the adapters, the dashboard and the command use of the client besides its public names. This entry
- * point loads the whole client, except undici. The command therefore takes some public names from here too.
+ * point loads the whole client, so the command takes some public names from here too.
  * @module
  */
 export { type AdapterAccess, adapterAccess } from "./adapter-access.ts";

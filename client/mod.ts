@@ -1,6 +1,6 @@
 /**
  * The Kvorum client for Node and browsers: `import { Kvorum } from "kvorum"`. It calls the HTTP API through
- * undici in Node, and through `fetch` elsewhere.
+ * `node:http` in Node, and through `fetch` elsewhere.
  * @module
  */
 
@@ -15,6 +15,7 @@ export {
   unavailableShardOf,
 } from "./base/errors.ts";
 export type { Fetch, Seams } from "./base/seams.ts";
+export type { TlsOptions } from "./base/tls.ts";
 export type { Span, SpanFacts, Traced, Tracer } from "./base/tracer.ts";
 export type {
   Attach,

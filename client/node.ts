@@ -1,14 +1,15 @@
 /**
  * The entry point that the package's export conditions choose in Node. It has the names of `mod.ts`, and
- * makes their clients send through undici instead of `fetch` (ADR 99).
+ * makes their clients send through `node:http` instead of `fetch` (ADR 139).
  * @module
  */
-import { setBuiltInTransport } from "./client-options.ts";
-import { nodeTransport } from "./requests/transport/node-transport.ts";
+import { setBuiltIn } from "./client-options.ts";
+import { realTime } from "./requests/transport/real-time.ts";
+import { checkedTransport } from "./requests/transport/tls-options.ts";
 import { setRunContext } from "./transactions/outside-writes.ts";
 import { runContext } from "./transactions/run-context.ts";
 
-setBuiltInTransport(nodeTransport);
+setBuiltIn({ seams: realTime, transport: checkedTransport });
 // The build makes both module forms of this file import the CommonJS form of the context (ADR 133).
 setRunContext(runContext);
 

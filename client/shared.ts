@@ -1,6 +1,6 @@
 /**
- * The formats and the algorithms that servers, backups and every command share with the client. This entry
- * point loads none of the client's calls.
+ * The formats, algorithms and settings that servers, backups and every command share with the client. This
+ * entry point loads none of the client's calls.
  * @module
  */
 
@@ -10,6 +10,7 @@ export { ReadSpreader, saturatedMsMax } from "./base/read-spreader.ts";
 export { type RecordedPage, recount } from "./keys/recount.ts";
 export { UndoRun } from "./keys/undo-run.ts";
 export { fnv1a } from "./requests/route-table.ts";
+export { proxyEnvOf } from "./requests/transport/agents.ts";
 export {
   acknowledgedBytesMin,
   channelFrameBytesMax,

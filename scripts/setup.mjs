@@ -1,7 +1,7 @@
 // Prepares a fresh machine: installs the npm packages and nats-server, and builds. It imports only Node's own
 // modules, because no package is installed yet, and returns quickly when everything is in place.
 //   node scripts/setup.mjs           all steps
-//   node scripts/setup.mjs test      the same, and a C compiler, strace, Redis and Chromium for the tests
+//   node scripts/setup.mjs test      the same, and the tests' C compiler, strace, Redis, nginx and Chromium
 //   node scripts/setup.mjs packages  only the npm packages
 //   node scripts/setup.mjs build     the packages and the build (the simulator needs no nats-server)
 //   node scripts/setup.mjs prepare   the same, as npm's hook: makes the checkout installable
@@ -26,9 +26,9 @@ import {
   mustPrepare,
   SetupError,
 } from "./setup/machine.mjs";
-import { installServer } from "./setup/nats-server.mjs";
 import { changeManifest, withoutPrepare, withPrepare } from "./setup/prepare-hook.mjs";
 import { copyInstalledLibrary, downloadOtherLibraries, librariesOf } from "./setup/rocksdb.mjs";
+import { installNginx, installServer } from "./setup/servers.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const [, , mode, ...names] = process.argv;
@@ -51,6 +51,7 @@ try {
     // After the build, so that the other tests can run if this fails.
     if (mode === "test") {
       await installLinuxTools();
+      await installNginx(root);
       await installBrowser();
     }
     if (mode === "prepare" || mode === "pack") copyInstalledLibrary(root);

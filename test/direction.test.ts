@@ -39,7 +39,7 @@ const modules: Readonly<Record<string, Module>> = {
     imports: ["router/routing", "router/http", "transport"],
     packages: ["fastify", "lua-redis-wasm"],
   },
-  client: { imports: [], packages: ["undici"] },
+  client: { imports: [] },
   adapters: {
     imports: ["client"],
     packages: [
@@ -89,6 +89,7 @@ const modules: Readonly<Record<string, Module>> = {
       "ajv",
       "connect-redis",
       "consul",
+      "esbuild",
       "ioredis",
       "kvorum",
       "lua-redis-wasm",
@@ -141,7 +142,7 @@ const real: readonly RegExp[] = [
   /^storage\/(assembly\/salvage|offline\/(journal-rows|locks|read-file|shadow)|testing\/stopped-files)\.ts$/,
   /^storage\/(journal\/node-files|testing\/flip-bit)\.ts$/,
   /^adapters\/(unstorage(-watch)?|express-session|opentelemetry)\.ts$/,
-  /^client\/(base\/sharing|requests\/transport\/(defaults|environment|dispatch|idle-connections|watch-channel|platform)|testing\/fixture)\.ts$/,
+  /^client\/(base\/sharing|requests\/transport\/(defaults|environment|agents|node-http|real-time|watch-channel|platform)|testing\/fixture)\.ts$/,
   /^sim\/(main|cli)[^/]*\.ts$/,
   /^sim\/(kit\/real-world|focused\/lua-code)\.ts$/,
   /^(web|test|bench)\//,

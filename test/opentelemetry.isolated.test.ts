@@ -1,5 +1,5 @@
 // @module-tag slow
-/** `kvorum/opentelemetry` with the real SDK and an instrumentation of undici (ADR 81). */
+/** `kvorum/opentelemetry` with the real SDK and an instrumentation of HTTP (ADR 81). */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { context, propagation, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
@@ -70,11 +70,11 @@ function inSpan<T>(name: string, work: () => Promise<T>): Promise<T> {
 describe("over HTTP", () => {
   const cluster = new ServedCluster("range");
   const slowLines: { readonly traceparent?: string }[] = [];
-  /** Starts a span for each request, on the channel that OpenTelemetry's instrumentation of undici uses. */
+  /** Starts a span for each request, in the context in which node:http creates it. */
   const instrument = (message: unknown): void => {
     const { method, path } = (message as { request: { method: string; path: string } }).request;
     const options = { kind: SpanKind.CLIENT, attributes: { "url.path": path } };
-    trace.getTracer("undici").startSpan(method, options).end();
+    trace.getTracer("http").startSpan(method, options).end();
   };
   let url: string;
   // With another time than the cluster's, a client would send its first writes twice.
@@ -83,7 +83,7 @@ describe("over HTTP", () => {
     new Kvorum({ url, seams, timeout: "1m", tracer: openTelemetry(), ...options });
 
   beforeAll(async () => {
-    subscribe("undici:request:create", instrument);
+    subscribe("http.client.request.created", instrument);
     const slowLog = new SlowLog({
       thresholdMs: 200,
       clock: cluster.clock,
@@ -94,7 +94,7 @@ describe("over HTTP", () => {
     url = await cluster.listen({ slowLog });
   });
   afterAll(() => {
-    unsubscribe("undici:request:create", instrument);
+    unsubscribe("http.client.request.created", instrument);
     return cluster.close();
   });
 

@@ -25,8 +25,3 @@ it("the kvorum command, which runs production nodes, imports no file from a test
   );
   expect(files.filter((file) => file.includes("/testing/"))).toEqual([]);
 });
-
-it("the command imports only types from #client, which would load undici (ADR 99)", () => {
-  const commands = importGraph("cli/main.ts").filter((file) => file.startsWith("cli/"));
-  expect(commands.filter((file) => /^import \{[^}]*\} from "#client";/m.test(read(file)))).toEqual([]);
-});

@@ -1,4 +1,5 @@
 import process from "node:process";
+import { proxyEnvOf } from "#client/shared";
 import { BackupError } from "../base/errors.ts";
 import { StoreError } from "../base/store.ts";
 import type { Credentials } from "./s3-location.ts";
@@ -90,7 +91,8 @@ async function providerOf({ region, ca, log }: ChainOptions): Promise<Provider> 
   const requestHandler = {
     requestTimeout: requestMsMax,
     throwOnRequestTimeout: true,
-    httpsAgent: ca === undefined ? {} : { ca },
+    httpAgent: { proxyEnv: proxyEnvOf("http:") },
+    httpsAgent: { ca, proxyEnv: proxyEnvOf("https:") },
   };
   return defaultProvider({
     ignoreCache: true,

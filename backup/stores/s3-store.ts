@@ -1,6 +1,7 @@
 import http from "node:http";
 import https from "node:https";
 import { type BucketItem, Client, type ClientOptions, S3Error } from "minio";
+import { proxyEnvOf } from "#client/shared";
 import { errorCode } from "#proto/responses";
 import { unless } from "../base/errors.ts";
 import { type Store, StoreError } from "../base/store.ts";
@@ -164,7 +165,7 @@ function clientOptionsOf({ endpoint, region, isVirtualHosted, ca }: S3Options): 
     partSize: singleUploadBytesMax,
     // The library has no time limits of its own, and its retries print to the console.
     transport: { request: request as typeof http.request },
-    transportAgent: new protocol.Agent({ keepAlive: true, ca }),
+    transportAgent: new protocol.Agent({ keepAlive: true, ca, proxyEnv: proxyEnvOf(endpoint.href) }),
     retryOptions: { disableRetry: true },
   };
 }

@@ -112,6 +112,7 @@ describe("over https", () => {
     { flags: own, code: 5, message: "--tls-ca" },
     { flags: ["--tls-ca", "ca"], code: 5, message: "--tls-cert" },
     { flags: ["--tls-ca", "ca", "--tls-cert", "cert"], code: 2, message: "--tls-cert needs --tls-key" },
+    { flags: ["--tls-cert", "cert", "--tls-key", "ca"], code: 2, message: "no certificate with its key" },
     { flags: ["--tls-ca", "none"], code: 2, message: "--tls-ca: none cannot be read" },
   ])("$flags exits with $code", async ({ flags, code, message }) => {
     const put = ["put", "k", "v", "--url", url, "--timeout", "60s", ...flags];

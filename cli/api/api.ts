@@ -1,9 +1,8 @@
-import { type Reply, replyOf } from "#client/requests";
+import { type HttpResponse, type Reply, replyOf } from "#client/requests";
 import { type Api as CommonApi, linesOf } from "#proto/responses";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
 import { CommandCaller } from "./caller.ts";
-import type { NodeResponse } from "./http-request.ts";
 import { errorCode, type Request } from "./request.ts";
 
 /** An idle watch sends a heartbeat every 5 s, and a scan that omits keys at least every 10 s. */
@@ -35,11 +34,11 @@ export function openApi(context: Pick<Context, "values" | "io">, urls?: readonly
 async function* linesBefore(
   io: Context["io"],
   untilMs: number,
-  { stream }: NodeResponse,
+  response: HttpResponse,
 ): AsyncIterable<readonly string[]> {
   try {
     yield* linesOf(
-      chunksOf(stream, Math.min(silenceMsMax, untilMs - io.nowMs()), () => io.nowMs() >= untilMs),
+      chunksOf(response, Math.min(silenceMsMax, untilMs - io.nowMs()), () => io.nowMs() >= untilMs),
     );
   } catch (error) {
     throw new CommandError(exitCodes.unavailable, `the response was cut short: ${errorCode(error)}`);
@@ -48,22 +47,22 @@ async function* linesBefore(
 
 /** @throws Error once `isLate`, or if the server is silent for `silenceMs` while the consumer waits */
 async function* chunksOf(
-  stream: NodeResponse["stream"],
+  { body }: HttpResponse,
   silenceMs: number,
   isLate: () => boolean,
 ): AsyncIterable<Uint8Array> {
-  const arm = (): NodeJS.Timeout =>
-    setTimeout(() => stream.destroy(new Error(`no data for ${Math.round(silenceMs)} ms`)), silenceMs);
-  let timer = arm();
+  const reader = body?.getReader();
+  const onSilence = (): void => void reader?.cancel(new Error(`no data for ${Math.round(silenceMs)} ms`));
   try {
-    for await (const chunk of stream) {
-      clearTimeout(timer);
-      yield chunk;
+    for (;;) {
+      const timer = setTimeout(onSilence, silenceMs);
+      const chunk = await reader?.read().finally(() => clearTimeout(timer));
+      if (chunk?.value === undefined) return;
+      yield chunk.value;
       if (isLate()) throw new Error("--timeout expired");
-      timer = arm();
     }
   } finally {
-    clearTimeout(timer);
+    await reader?.cancel();
   }
 }
 

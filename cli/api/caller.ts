@@ -1,8 +1,16 @@
-import { Caller, type CallOptions, type CallPolicy, defaultSeams, type Reader } from "#client/requests";
+import {
+  Caller,
+  type CallOptions,
+  type CallPolicy,
+  defaultSeams,
+  type HttpFetch,
+  nodeTransport,
+  type Reader,
+} from "#client/requests";
 import { timeout, token, url } from "../args/flags.ts";
+import { UsageError } from "../args/setting.ts";
 import type { Context, Io } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
-import { type NodeResponse, sendRequest } from "./http-request.ts";
 import { type Request, RequestError, RetryPolicy, targetOf } from "./request.ts";
 import { type ClientTls, tlsReader } from "./tls.ts";
 
@@ -18,17 +26,15 @@ const rateWaitMsMax = 600_000;
 /** The client's limit for a call of several requests. It is long, because each request has its own. */
 const seriesMsMax = 86_400_000;
 
-type Policy = CallPolicy<NodeResponse>;
-type Fetch = (...args: [...Parameters<Policy["fetch"]>, onConnect?: () => void]) => Promise<NodeResponse>;
-
 /** The options of a `Caller` that the flags decide, except its timeout. */
 interface Connection {
   readonly urls: readonly string[];
   readonly token: () => string | undefined;
   readonly retry: true;
   readonly seams: typeof defaultSeams;
-  readonly fetch: Fetch;
-  readonly readTls: () => Promise<ClientTls>;
+  readonly fetch: HttpFetch;
+  /** Reads the TLS files once. It rejects with a UsageError if they are unusable. */
+  readonly open: () => Promise<HttpFetch>;
 }
 
 /** @param given - overrides `--url` */
@@ -38,9 +44,25 @@ export function connectionOf(
 ): Connection {
   const urls = given.map((base) => base.replace(/\/+$/, ""));
   const readTls = tlsReader(values, io);
-  const fetch: Fetch = async (target, init, onConnect) =>
-    sendRequest(target, init, await readTls(), onConnect);
-  return { urls, token: () => values.get(token), retry: true, seams: defaultSeams, fetch, readTls };
+  let transport: HttpFetch | undefined;
+  const open = async (): Promise<HttpFetch> => {
+    const tls = await readTls();
+    transport ??= transportOf(tls, io);
+    return transport;
+  };
+  const fetch: HttpFetch = async (target, init) => (await open())(target, init);
+  fetch.onSilence = (address, silentMs) => transport?.onSilence?.(address, silentMs);
+  return { urls, token: () => values.get(token), retry: true, seams: defaultSeams, fetch, open };
+}
+
+function transportOf(tls: ClientTls, { nowMs }: Io): HttpFetch {
+  try {
+    return nodeTransport({ tls, batching: false, nowMs });
+  } catch (error) {
+    throw new UsageError(
+      `--tls-cert and --tls-key are no certificate with its key: ${(error as Error).message}`,
+    );
+  }
 }
 
 /** The time limit of each request of a command that has no limit as a whole. */
@@ -52,32 +74,30 @@ export function requestTimeoutMs(values: Context["values"]): number {
  * The client's `Caller` for the cluster at `--url`, with the command's TLS files and `RetryPolicy`.
  * `--timeout` bounds all its requests together; without it, each request has its `defaultTimeoutMs`.
  */
-export class CommandCaller extends Caller<NodeResponse> {
+export class CommandCaller extends Caller {
   /** When `--timeout` expires. Without the flag it is infinite. */
   readonly endMs: number;
   readonly #io: Io;
   readonly #urls: readonly string[];
-  readonly #readTls: () => Promise<ClientTls>;
-  readonly #fetch: Fetch;
+  readonly #open: () => Promise<HttpFetch>;
   #hasReportedRate = false;
   #hasResponded = false;
 
   /** @param given - overrides `--url` */
   constructor({ values, io }: Pick<Context, "values" | "io">, given?: readonly string[]) {
-    const { readTls, ...options } = connectionOf({ values, io }, given);
+    const { open, ...options } = connectionOf({ values, io }, given);
     super({ ...options, timeoutMs: seriesMsMax });
     this.endMs = io.nowMs() + values.get(timeout, Number.POSITIVE_INFINITY);
     this.#io = io;
     this.#urls = options.urls;
-    this.#readTls = readTls;
-    this.#fetch = options.fetch;
+    this.#open = open;
   }
 
   /**
    * A large batch can use up a rate for longer than the default timeout, so that wait is not part of it.
    * @throws CommandError with the exit code of the failure, or UsageError if a TLS file cannot be read
    */
-  async send<T>(request: Request, read: Reader<NodeResponse, T>, options: CallOptions = {}): Promise<T> {
+  async send<T>(request: Request, read: Reader<T>, options: CallOptions = {}): Promise<T> {
     const io = this.#io;
     const untilMs = Number.isFinite(this.endMs) ? this.endMs : io.nowMs() + rateWaitMsMax;
     let attempts = 0;
@@ -102,17 +122,17 @@ export class CommandCaller extends Caller<NodeResponse> {
   async #sendWithinTimeout<T>(
     request: Request,
     attempt: () => Request,
-    read: Reader<NodeResponse, T>,
+    read: Reader<T>,
     options: CallOptions,
   ): Promise<T> {
     // Within an attempt, an unreadable file would look like a failed connection.
-    await this.#readTls();
+    const transport = await this.#open();
     const retries = new RetryPolicy(request, this.#urls, this.#hasResponded);
     const ownTimeoutMs = request.defaultTimeoutMs ?? defaultTimeoutMs;
     const timeoutMs = Number.isFinite(this.endMs) ? this.endMs - this.#io.nowMs() : ownTimeoutMs;
     if (timeoutMs < 1) throw retries.error;
     const path = targetOf(request);
-    const policy: Policy = {
+    const policy: CallPolicy = {
       first: 0,
       hedging: retries.isRepeatable,
       goesOn: (failure, base) => retries.goesOn(failure, base),
@@ -120,7 +140,7 @@ export class CommandCaller extends Caller<NodeResponse> {
       fetch: (target, init) => {
         const next = attempt();
         const address = target.replace(path, () => targetOf(next));
-        return this.#fetch(address, { ...init, body: next.body ?? null }, retries.onConnect);
+        return transport(address, { ...init, body: next.body ?? null, onConnect: retries.onConnect });
       },
     };
     const { idempotencyKey, query: _, ...rest } = request;
@@ -134,7 +154,7 @@ export class CommandCaller extends Caller<NodeResponse> {
 }
 
 /** A call's timers are either the time limit of an attempt or, if awaited, the back-off before the next. */
-function attemptSeams(io: Io): Policy["seams"] {
+function attemptSeams(io: Io): CallPolicy["seams"] {
   return {
     ...defaultSeams,
     nowMs: io.nowMs,

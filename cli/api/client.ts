@@ -6,7 +6,6 @@ import { UsageError } from "../args/setting.ts";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
 import { CommandCaller, connectionOf, requestTimeoutMs } from "./caller.ts";
-import type { NodeResponse } from "./http-request.ts";
 import { queryOf, RequestError } from "./request.ts";
 
 /**
@@ -33,7 +32,7 @@ class ClientCaller extends CommandCaller {
     return this.open(request, options, replyOf);
   }
 
-  override async open<T>(request: Request, options: CallOptions, read: Reader<NodeResponse, T>): Promise<T> {
+  override async open<T>(request: Request, options: CallOptions, read: Reader<T>): Promise<T> {
     const { idempotencyKey } = options;
     try {
       return await this.send({ ...request, query: queryOf(request.query), idempotencyKey }, read, options);

@@ -5,7 +5,7 @@ export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
 
 /** The client's injected dependencies: network, clock, timers and randomness. A simulation has its own. */
 export interface Seams {
-  /** Sends an HTTP request. */
+  /** Sends an HTTP request over a simulated network. With it, the client assumes that none is resent. */
   readonly fetch: Fetch;
   /** Monotonic milliseconds. */
   readonly nowMs: () => number;

@@ -5,7 +5,7 @@ import { Deadline } from "../requests/deadline.ts";
 import { type Problem, Unfinished } from "../requests/failure.ts";
 import { callPage, retryPage } from "../requests/pages.ts";
 import { pageLimit } from "../requests/scan.ts";
-import { type HttpResponse, jsonOf } from "../requests/transport/http.ts";
+import { jsonOf } from "../requests/transport/http.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
 import { recount } from "./recount.ts";
 
@@ -46,7 +46,7 @@ export async function deletePages(
   let isInDoubt = false;
   /** The time of the first delete. It separates this call from earlier ones with the caller's action. */
   let since: number | undefined;
-  const readPage: Reader<HttpResponse, Page> = async (response, hasOthers) => {
+  const readPage: Reader<Page> = async (response, hasOthers) => {
     const reply = await replyOf(response);
     isInDoubt ||= hasOthers();
     if (reply.status < 300) return jsonOf<Page>(reply);

@@ -104,22 +104,11 @@ it("concurrent calls share their new connection", async () => {
   expect(b.connections - before).toBe(1);
 });
 
-it("a channel for watches starts on a new connection", async () => {
+it.each(["kv", "plain"] as const)("a watch of the client %s starts on a new connection", async (client) => {
   const b = await Balanced.start();
   b.hang();
-  const watch = b.kv.watch({ prefix: "a" })[Symbol.asyncIterator]();
+  const watch = b[client].watch({ prefix: "a" })[Symbol.asyncIterator]();
   expect(await Promise.race([watch.next(), b.swallowed()])).toMatchObject({ value: { type: "ready" } });
-  await watch.return?.();
-});
-
-it("a plain watch is established on a new connection", async () => {
-  const b = await Balanced.start();
-  b.hang();
-  const watch = b.plain.watch({ prefix: "a" })[Symbol.asyncIterator]();
-  const first = watch.next();
-  await b.swallowed();
-  b.clock.advance(3_400);
-  expect(await first).toMatchObject({ value: { type: "ready" } });
   await watch.return?.();
 });
 

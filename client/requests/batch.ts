@@ -149,7 +149,8 @@ export async function sendBatch(
       const skewed = errors.find((error) => replacesId(error?.code));
       if (skewed && errors.every((error) => error?.code === skewed.code || error?.outcome === "not_applied"))
         throw new Unfinished(skewed);
-      const results = received.map((result, i) => merged(last?.[i], result));
+      const own = caller.mayBeResent(request, reply) ? received.map(inDoubt) : received;
+      const results = own.map((result, i) => merged(last?.[i], result));
       last = results;
       const failed = results.find(({ error }) => error?.retryable);
       if (failed?.error && (groups !== undefined || hasDistinctKeys())) throw new Unfinished(failed.error);

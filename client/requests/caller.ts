@@ -89,13 +89,13 @@ export interface Request extends Routed {
   readonly accepts?: readonly Code[];
 }
 
-export interface CallerOptions<R> {
+export interface CallerOptions {
   readonly urls: readonly string[];
   readonly token: () => string | undefined | Promise<string | undefined>;
   readonly timeoutMs: number;
   readonly retry: boolean;
   readonly seams: Omit<Seams, "fetch">;
-  readonly fetch: HttpFetch<R>;
+  readonly fetch: HttpFetch;
   /** Whether concurrent calls share HTTP requests. */
   readonly batching?: boolean;
   /** Whether a call for a key starts with the address of the key's leader. */
@@ -108,7 +108,7 @@ export interface CallerOptions<R> {
 }
 
 /** How one call is sent and retried, in place of the options of its `Caller`. The command sets it. */
-export interface CallPolicy<R> extends Required<Pick<CallerOptions<R>, "seams" | "fetch" | "goesOn">> {
+export interface CallPolicy extends Required<Pick<CallerOptions, "seams" | "fetch" | "goesOn">> {
   /** The index of the address to try first. */
   readonly first: number;
   /** Whether a slow attempt at the only address may be joined by another. */
@@ -125,8 +125,8 @@ export interface CallOptions extends Call, OutageOption {
  * @param isInDoubt - tells whether another attempt may have been applied
  * @param replacesId - tells whether an `Unfinished` with this code gets a retry under a new idempotency key
  */
-export type Reader<R, T> = (
-  response: R,
+export type Reader<T> = (
+  response: HttpResponse,
   isInDoubt: () => boolean,
   replacesId: (code?: string) => boolean,
 ) => Promise<T>;
@@ -137,7 +137,7 @@ export type Reader<R, T> = (
  * succeeded. A single address may be a load balancer, so it gets hedged attempts in place of a failover (ADR
  * 42).
  */
-export class Caller<R extends HttpResponse = HttpResponse> {
+export class Caller {
   declare readonly seams: Omit<Seams, "fetch">;
   declare readonly tracer: Tracer;
   /** For each snapshot that this client renews: when a request last named it, in monotonic time. */
@@ -145,13 +145,13 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   readonly leaders: Leaders | undefined;
   /** The number of requests that have succeeded. `close` waits for as long as it rises. */
   successes = 0;
-  readonly #options: CallerOptions<R>;
+  readonly #options: CallerOptions;
   readonly #ids: WriteIds;
   readonly #session: WriteSession = new WriteSession(() => this.seams.hex(8));
   readonly #discovery: Discovery | undefined;
   #endpoints: Endpoints;
 
-  constructor(options: CallerOptions<R>) {
+  constructor(options: CallerOptions) {
     this.#options = options;
     this.seams = options.seams;
     this.tracer = options.tracer ?? noTracer;
@@ -176,7 +176,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   }
 
   #newEndpoint(url: string): Endpoint {
-    const shared: CallerOptions<R> = { ...this.#options, fetch: (to, init) => this.#fetch(url, to, init) };
+    const shared: CallerOptions = { ...this.#options, fetch: (to, init) => this.#fetch(url, to, init) };
     return { url, multiplexer: shared.batching ? new Multiplexer(url, shared) : undefined };
   }
 
@@ -227,7 +227,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         : this.#sendAlone(state.endpoints.urlAt(at), outgoing, limit, signal, replyOf));
       if (isRouted && route) this.leaders?.onResponse(route, at, reply.headers);
       if (!isResult(request, options, reply)) {
-        const failure = failureOfResponse(reply.status, reply.body);
+        const failure = failureOfResponse(reply.status, reply.body, this.mayBeResent(request, reply));
         // The failure of a hedged attempt is returned only after the others have ended.
         mayWait(failure, options);
         return doubting(outgoing, failure);
@@ -239,14 +239,15 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   }
 
   /** @param read - consumes the response. It is part of the attempt, so it is timed and retried with it. */
-  open<T>(request: Request, options: CallOptions, read: Reader<R, T>, policy?: CallPolicy<R>): Promise<T> {
+  open<T>(request: Request, options: CallOptions, read: Reader<T>, policy?: CallPolicy): Promise<T> {
     const state = this.#begin(request, options, false);
     state.policy = policy;
     const replacesId = (code?: string): boolean => !state.isInDoubt && this.#replacesId(state, options, code);
-    const triedOf = async (response: R): Promise<Tried<T>> => {
+    const triedOf = async (response: HttpResponse): Promise<Tried<T>> => {
       if (isResult(request, options, response))
         return { result: await read(response, () => state.isInDoubt, replacesId) };
-      return failureOfResponse(response.status, (await replyOf(response)).body);
+      const reply = await replyOf(response);
+      return failureOfResponse(reply.status, reply.body, this.mayBeResent(request, reply));
     };
     const route = request.isRouted ? this.leaders?.routeOf(request, this.seams.nowMs()) : undefined;
     return this.#run(state, options, policy?.first ?? route?.at, (at, outgoing, limit) => {
@@ -356,7 +357,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
       return send(addressOf(plan, index), outgoing, limit).catch((error: unknown) => {
         options.signal?.throwIfAborted();
         if (!(error instanceof Unfinished)) this.#discovery?.onFailure(urlOf(index));
-        return doubting(outgoing, failureOfError(error, urlOf(index)));
+        return doubting(outgoing, failureOfError(error, urlOf(index), this.#options.fetch.mayResend));
       });
     };
     // An attempt that is not hedged leaves time for the remaining addresses of its round.
@@ -376,6 +377,12 @@ export class Caller<R extends HttpResponse = HttpResponse> {
       state.rejectsId(code) &&
       (state.sequence > 0 || this.#ids.isSkewed(state.id))
     );
+  }
+
+  /** Whether a write may have been sent twice in the attempt that has received this response. */
+  mayBeResent(request: Request, { isRelayed }: Pick<Reply, "isRelayed">): boolean {
+    const isWrite = request.once || request.method !== "GET";
+    return isWrite && Boolean(isRelayed || this.#options.fetch.mayResend);
   }
 
   get retries(): boolean {
@@ -438,8 +445,8 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     { target, method, headers, body }: Outgoing,
     limit: Limit,
     signal: AbortSignal | undefined,
-    read: (response: R) => Promise<T>,
-    policy?: CallPolicy<R>,
+    read: (response: HttpResponse) => Promise<T>,
+    policy?: CallPolicy,
   ): Promise<T> {
     return within(policy?.seams ?? this.seams, limit, signal, async ({ signal: ended }) => {
       const token = await this.#options.token();
@@ -449,12 +456,11 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   }
 
   /** HTTP instrumentation would export the key in a URL, and attribute a shared request to one call. */
-  async #fetch(address: string, url: string, init: HttpInit, policy?: CallPolicy<R>): Promise<R> {
-    const transmit = (sent: HttpInit): Promise<R> =>
+  async #fetch(address: string, url: string, init: HttpInit, policy?: CallPolicy): Promise<HttpResponse> {
+    const transmit = (sent: HttpInit): Promise<HttpResponse> =>
       this.tracer.untraced(() => (policy ?? this.#options).fetch(url, sent));
-    // Only a caller of plain `HttpResponse`s has discovery.
     const checked = this.#discovery?.send(address, init.headers, (headers) => transmit({ ...init, headers }));
-    const response = (await (checked ?? transmit(init))) as R;
+    const response = await (checked ?? transmit(init));
     this.#ids.follow(response.headers.get("date"));
     return response;
   }
@@ -534,7 +540,7 @@ class CallState {
   /** The number of attempts, including those in flight. */
   started = 0;
   span: Span | undefined;
-  policy: CallPolicy<unknown> | undefined;
+  policy: CallPolicy | undefined;
   readonly #attempts: Attempt[] = [];
   /** An earlier attempt may have been applied. */
   #inDoubt = false;

@@ -18,7 +18,7 @@ it.each([
   ["unknown", Object.assign(new Error("no route"), { code: "EHOSTUNREACH" })],
 ])("R24: the outcome is %s after %s, alone or in a shared request", async (outcome, cause) => {
   const fetch = (): Promise<never> => Promise.reject(new TypeError("fetch failed", { cause }));
-  const kv = new Kvorum({ url: "http://n1", retry: false, fetch });
+  const kv = new Kvorum({ url: "http://n1", retry: false, seams: { fetch } });
   const shared = await Promise.allSettled([kv.put("a", 1), kv.put("b", 2)]);
   const alone = await Promise.allSettled([kv.put("a", 1)]);
   expect([...shared, ...alone]).toMatchObject(Array(3).fill({ reason: { outcome } }));
@@ -38,7 +38,7 @@ it.each([
 it("R24: too_busy says nothing about an earlier call with the caller's idempotency key", async () => {
   const problem = { code: "too_busy", outcome: "not_applied" };
   const fetch = (): Promise<Response> => Promise.resolve(Response.json(problem, { status: 429 }));
-  const kv = new Kvorum({ url: "http://n1", retry: false, fetch });
+  const kv = new Kvorum({ url: "http://n1", retry: false, seams: { fetch } });
   await expect(kv.put("a", 1)).rejects.toMatchObject(problem);
   await expect(kv.put("a", 1, { idempotencyKey: "given" })).rejects.toMatchObject({ outcome: "unknown" });
 });

@@ -2,7 +2,7 @@ import type { ApiType, Outcome } from "#proto";
 import { type Code, KvorumError } from "../base/errors.ts";
 import { timedOut } from "../base/within.ts";
 import { jsonOf } from "./transport/http.ts";
-import { ifUnsent, type NetworkError, schemeAdvice } from "./transport/platform.ts";
+import { ifUnconnected, type NetworkError, schemeAdvice } from "./transport/platform.ts";
 
 /** Why one attempt failed. */
 export interface Failure {
@@ -38,12 +38,25 @@ export class Unfinished extends Error {
   }
 }
 
-/** @param body - the body of an error response */
-export function failureOfResponse(status: number, body: Uint8Array): Failure {
+/**
+ * @param body - the body of an error response
+ * @param mayBeResent - the response may be that to a second copy of the request
+ */
+export function failureOfResponse(status: number, body: Uint8Array, mayBeResent = false): Failure {
+  const problem = problemIn(body);
+  // A node that is busy, full or unavailable does not look up whether the first copy was applied (R24). Any
+  // other rejection is either recorded, or the same for every copy.
+  const isInDoubt = mayBeResent && (status === 429 || status >= 500);
+  if (!isInDoubt) return failureOfProblem(status, problem);
+  const { attempt_outcome: _, ...facts } = problem;
+  return failureOfProblem(status, { ...facts, outcome: "unknown" });
+}
+
+function problemIn(body: Uint8Array): Problem {
   try {
-    return failureOfProblem(status, { ...jsonOf<Problem>({ body }) });
+    return { ...jsonOf<Problem>({ body }) };
   } catch {
-    return failureOfProblem(status, {});
+    return {};
   }
 }
 
@@ -68,8 +81,9 @@ function failureOfProblem(status: number, problem: Problem): Failure {
 /**
  * @param error - what `fetch` threw, or `timedOut`
  * @param url - the address of the attempt
+ * @param mayResend - the transport may have sent the request before the error
  */
-export function failureOfError(error: unknown, url = ""): Failure {
+export function failureOfError(error: unknown, url = "", mayResend?: boolean): Failure {
   if (error instanceof Unfinished)
     return { ...failureOfProblem(error.problem.status ?? 503, error.problem), isPartial: true };
   const common = { retryable: true, retryAfterMs: 0, cause: error, outcome: "unknown" } as const;
@@ -78,7 +92,14 @@ export function failureOfError(error: unknown, url = ""): Failure {
   const { message, cause } = (error ?? {}) as { message?: string; cause?: NetworkError };
   const label = cause?.code ?? "unreachable";
   const detail = schemeAdvice(url, error) ?? (cause?.message || (message ?? String(error)));
-  return { ...common, code: "unavailable", detail, label, status: 503, ...ifUnsent(error, detail) };
+  return {
+    ...common,
+    code: "unavailable",
+    detail,
+    label,
+    status: 503,
+    ...ifUnconnected(error, detail, mayResend),
+  };
 }
 
 /** The error of one operation of a batch, or of a watch stream. */

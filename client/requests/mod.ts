@@ -17,5 +17,6 @@ export {
 } from "./caller.ts";
 export { type ChangePart, type ChangesPage, partsHeaders, takeChanges } from "./change-parts.ts";
 export { defaultSeams } from "./transport/defaults.ts";
-export type { ChunkReader, HttpInit, HttpResponse } from "./transport/http.ts";
+export type { HttpFetch, HttpResponse } from "./transport/http.ts";
+export { nodeTransport } from "./transport/node-transport.ts";
 export { schemeAdvice } from "./transport/platform.ts";

@@ -1,3 +1,4 @@
+import type { Fetch } from "../base/seams.ts";
 import { Kvorum, type KvorumOptions } from "../kvorum.ts";
 
 /** A request as the server receives it. */
@@ -41,10 +42,12 @@ export class ClientFixture {
   #drawn = 0;
 
   constructor(options: KvorumOptions = {}) {
+    const fetch: Fetch = (url, init) => this.#fetch(url, init);
     this.kv = new Kvorum({
       urls: "http://n1,http://n2,http://n3",
-      fetch: (url, init) => this.#fetch(url, init),
+      fetch,
       seams: {
+        fetch,
         nowMs: () => this.nowMs,
         wallMs: () => this.#startMs + this.nowMs,
         after: (delayMs, run) => this.after(delayMs, run),

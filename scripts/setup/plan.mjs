@@ -116,6 +116,9 @@ export const compiler = { name: "gcc", byHand: "install a C compiler as cc", not
 export const redisTools = { name: "redis-tools", byHand: "put redis-server on your PATH" };
 
 /** @type {Program} */
+export const nginx = { name: "nginx", byHand: "put nginx on your PATH" };
+
+/** @type {Program} */
 export const strace = { name: "strace", byHand: "put strace on your PATH", notFrom: ["brew"] };
 
 /**

@@ -16,6 +16,7 @@ export interface ClientWorld {
 /** Options that run a client on the cluster's clock, so that its timeouts and back-off take no real time. */
 export function clientOptions({ clock, pausedTime, random, time, ...world }: ClientWorld): KvorumOptions {
   const seams: Partial<Seams> = {
+    fetch: world.fetch,
     nowMs: () => pausedTime.activeMs(),
     wallMs: () => clock.wallMicros() / 1_000,
     after(delayMs, run, isAwaited = false) {

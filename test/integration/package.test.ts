@@ -21,6 +21,7 @@ import { root } from "../support/launcher/root.ts";
 import { linksOf } from "../support/markdown.ts";
 import { importsOf } from "../support/source.ts";
 import { until } from "../support/wait.ts";
+import { describePrograms } from "./package-programs.ts";
 
 /** Inside the repository, so that the adapters' peers and Node's types resolve from its node_modules. */
 const folder = join(root, ".cache/test/package");
@@ -175,6 +176,27 @@ describe("the package as it is packed", () => {
     };
     writeFileSync(join(app, "tsconfig.json"), JSON.stringify({ compilerOptions, include: ["*.ts"] }));
     await run(process.execPath, [tsc]);
+  });
+
+  it.each([
+    { module: "nodenext", moduleResolution: "nodenext" },
+    { module: "esnext", moduleResolution: "bundler" },
+  ])("has complete types for each export under $moduleResolution", async (options) => {
+    const project = join(app, options.moduleResolution);
+    const all = ["kvorum", "kvorum-client"].flatMap((name) =>
+      Object.keys(manifestOf(name)["exports"] ?? {}).map((path) => join(name, path)),
+    );
+    // The types of unstorage itself compile only with `skipLibCheck`.
+    const names = all.filter((name) => !name.endsWith("/unstorage"));
+    const use = `import { startTestCluster } from "kvorum/testing";
+      // @ts-expect-error: the client of a test cluster is not \`any\`
+      void (await startTestCluster()).client().admin.getShard("one");`;
+    mkdirSync(project);
+    const imports = names.map((name, i) => `export * as entry${i} from "${name}";`);
+    writeFileSync(join(project, "use.ts"), [...imports, use].join("\n"));
+    const compilerOptions = { ...options, strict: true, noEmit: true, skipLibCheck: false, types: ["node"] };
+    writeFileSync(join(project, "tsconfig.json"), JSON.stringify({ compilerOptions }));
+    await run(process.execPath, [tsc, "-p", project]);
   });
 
   it("holds no test support but kvorum/testing", () => {
@@ -496,25 +518,27 @@ describe("the client and the adapters", () => {
       });
       const [chunk] = [built].flat().flatMap((one) => ("output" in one ? one.output : []));
       const files = chunk?.type === "chunk" ? chunk.moduleIds.map((id) => basename(id)) : [];
-      expect(files.filter((file) => /^(platform|outside-writes|node\.|dispatch)/.test(file)).sort()).toEqual([
+      expect(files.filter((file) => /^(platform|outside-writes|node[.-]|agents)/.test(file)).sort()).toEqual([
         ...Array(2).fill("outside-writes-browser.js"),
         ...Array(2).fill("platform-browser.js"),
       ]);
     },
   );
 
-  it.each(["kvorum", "kvorum-client"])("%s loads undici only under the condition node", async (name) => {
-    const loadsUndici = (load: string, ...flags: string[]): Promise<string> => {
-      const report = 'console.log(require.resolve("undici") in require.cache)';
-      return run(process.execPath, [...flags, "-e", `(async () => { ${load}; ${report} })()`]);
-    };
-    for (const entry of [name, `${name}/keyv`])
-      for (const load of [`require("${entry}")`, `await import("${entry}")`])
-        expect([await loadsUndici(load), await loadsUndici(load, "-C", "workerd")]).toEqual([
-          "true\n",
-          "false\n",
-        ]);
-  });
+  it.each(["kvorum", "kvorum-client"])(
+    "%s sends through node:http only under the condition node",
+    async (name) => {
+      // The transport over `fetch` rejects the option.
+      const code = `for (const { Kvorum } of [require("${name}"), await import("${name}")])
+      try { console.log(new Kvorum({ tls: {} }) && "node:http"); } catch { console.log("fetch"); }`;
+      const transports = (...flags: string[]): Promise<string> =>
+        run(process.execPath, [...flags, "-e", `(async () => { ${code} })()`]);
+      expect([await transports(), await transports("-C", "workerd")]).toEqual([
+        "node:http\n".repeat(2),
+        "fetch\n".repeat(2),
+      ]);
+    },
+  );
 
   it("trace with the provider that an older API than their own has registered, in both forms", async () => {
     // A copy of the API accepts a registration only from the same minor version or a later one.
@@ -578,7 +602,7 @@ describe("the client and the adapters", () => {
     },
   );
 
-  it("are all of kvorum-client, which depends only on undici and follows kvorum's manifest", () => {
+  it("are all of kvorum-client, which has no dependency and follows kvorum's manifest", () => {
     const [whole, client] = [manifestOf("kvorum"), manifestOf("kvorum-client")];
     for (const field of ["version", "engines", "license"]) {
       expect(client[field], field).toEqual(whole[field]);
@@ -590,12 +614,14 @@ describe("the client and the adapters", () => {
     });
     const { "./testing": _, "./raft": __, ...shared } = whole["exports"] ?? {};
     expect(client["exports"]).toEqual(shared);
-    expect(client["dependencies"]).toEqual({ undici: whole["dependencies"]?.["undici"] });
-    expect([...importedBy("kvorum-client"), "keyv"].sort()).toEqual([tracingApi, ...stores, "undici"].sort());
+    expect(client["dependencies"]).toBeUndefined();
+    expect([...importedBy("kvorum-client"), "keyv"].sort()).toEqual([tracingApi, ...stores].sort());
     const code = filesOf("kvorum-client").filter((path) => path.endsWith(".js"));
     expect(code.filter((path) => !/^dist\/(cjs\/)?(client|adapters)\//.test(path))).toEqual([]);
   });
 });
+
+describe("the client in a program", () => describePrograms(app, main));
 
 it("npm ci --omit=dev --engine-strict accepts this version of Node", async () => {
   const project = join(folder, "engines");

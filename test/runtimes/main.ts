@@ -24,7 +24,7 @@ interface Runtime extends Pick<Settings, "watches" | "refusedOutcome"> {
   readonly usesTls?: boolean;
 }
 
-const overUndici = { watches: 300, refusedOutcome: "not_applied" } as const;
+const overNodeHttp = { watches: 300, refusedOutcome: "not_applied" } as const;
 /** The `fetch` of Bun and Deno resends requests, and Bun's allows 256 at once. */
 const overFetch = { watches: 200, refusedOutcome: "unknown" } as const;
 /** A browser has six connections for an address, and a deployed Worker six for a request. */
@@ -33,7 +33,7 @@ const bun = asScript("bun", "--no-install");
 const deno = asScript("deno", "run", "--allow-net=127.0.0.1");
 
 const runtimes: readonly Runtime[] = [
-  { name: "node", host: asScript(process.execPath), ...overUndici },
+  { name: "node", host: asScript(process.execPath), ...overNodeHttp },
   { name: "bun", host: bun, ...overFetch },
   { name: "bun-tls", host: bun, usesTls: true, ...overFetch },
   { name: "deno", host: deno, ...overFetch },

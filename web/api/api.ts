@@ -57,7 +57,7 @@ export class Api {
   readonly kv: Kvorum;
   /** For what the page polls. */
   readonly poll: Admin;
-  readonly #options: CallerOptions<Awaited<ReturnType<typeof defaultFetch>>>;
+  readonly #options: CallerOptions;
   readonly #caller: Caller;
   /** How far the server's clock is ahead of the browser's. */
   #skewMs = 0;

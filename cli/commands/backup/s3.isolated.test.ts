@@ -6,10 +6,11 @@
  */
 import dns from "node:dns";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { setGlobalProxyFromEnv } from "node:http";
 import net from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { ArchiveFixture } from "#backup/testing";
 import { CliFixture, type MockResponse, type Outcome } from "../../testing/fixture.ts";
 import { S3Fixture, type S3Request, s3Error } from "../../testing/s3-fixture.ts";
@@ -195,6 +196,17 @@ describe("credentials", () => {
     s3.intercept = () => ({ status: 403, body: `${denied}</ErrorResponse>` });
     expect(await verify(variablesOf())).toMatchObject({ code, err: expect.stringContaining(message) });
     expect(signers()).toEqual([]);
+  });
+
+  it("and the store are reached through Node's proxy", async () => {
+    // The mock plays the proxy too, and so receives absolute URLs.
+    onTestFinished(setGlobalProxyFromEnv({ HTTP_PROXY: s3.url }));
+    s3.intercept = (request) => issuer(request) ?? s3Error(403, "AccessDenied");
+    await verify(sources["web identity"]());
+    expect(s3.requests.map(({ method, url }) => [method, url.startsWith(s3.url)])).toEqual([
+      ["POST", true],
+      ["GET", true],
+    ]);
   });
 
   it("and the store are trusted by AWS_CA_BUNDLE", async () => {

@@ -2,10 +2,10 @@
  * Checks the readiness of a dev cluster through its public HTTP API.
  * @module
  */
+import { get, type IncomingMessage } from "node:http";
 import type { ApiType } from "#proto";
 import { asDocument, documentsOf } from "#proto/responses";
 import { plural } from "#runtime";
-import { sendRequest } from "../../api/http-request.ts";
 
 export const readyPollMs = 100;
 
@@ -51,19 +51,20 @@ export async function isUnknownNode(name: string, urls: Iterable<string>, fetch:
   return false;
 }
 
-/** @param token - the bearer token, if the cluster requires one */
+/**
+ * The nodes are children of this process, so no proxy applies.
+ * @param token - the bearer token, if the cluster requires one
+ */
 export function httpFetch(token: string | undefined): Fetch {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   return async (url) => {
     try {
-      const response = await sendRequest(url, {
-        method: "GET",
-        headers,
-        body: null,
-        signal: AbortSignal.timeout(2000),
+      const options = { agent: false, headers, signal: AbortSignal.timeout(2000) };
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
+        get(url, options, resolve).on("error", reject);
       });
-      const text = Buffer.from(await response.arrayBuffer()).toString();
-      return { ok: response.status === 200, body: text.startsWith("{") ? JSON.parse(text) : undefined };
+      const text = Buffer.concat(await response.toArray()).toString();
+      return { ok: response.statusCode === 200, body: text.startsWith("{") ? JSON.parse(text) : undefined };
     } catch {
       // Not listening yet, or busy starting.
       return undefined;

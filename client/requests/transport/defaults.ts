@@ -2,10 +2,15 @@ import { toHex } from "../../base/hex.ts";
 import type { Fetch, Seams } from "../../base/seams.ts";
 import { readVariable } from "./environment.ts";
 import type { HttpFetch } from "./http.ts";
-import { soon, withAbortSignal } from "./platform.ts";
+import { markRead, soon, withAbortSignal } from "./platform.ts";
 
 /** The longest delay, 24.8 days. A timer with a longer delay would fire immediately. */
 const delayMsMax = 2 ** 31 - 1;
+
+/** A deadline may have passed, and Node prints a warning about a negative delay. */
+export function timerMsOf(delayMs: number): number {
+  return Math.max(0, Math.min(delayMs, delayMsMax));
+}
 
 /** Random digits are drawn in blocks, because each call of `getRandomValues` costs microseconds. */
 let digits = "";
@@ -15,8 +20,7 @@ export const defaultSeams: Omit<Seams, "fetch"> = {
   nowMs: () => performance.now(),
   wallMs: () => Date.now(),
   after(delayMs, run, _isAwaited, isWeak) {
-    // A deadline may have passed. Node prints a warning about a negative delay.
-    const timer = setTimeout(run, Math.max(0, Math.min(delayMs, delayMsMax)));
+    const timer = setTimeout(run, timerMsOf(delayMs));
     // In a browser, a timer is a number.
     if (isWeak) (timer as { unref?(): void }).unref?.();
     return () => clearTimeout(timer);
@@ -40,9 +44,21 @@ export function defaultWarn(message: string): void {
   else console.warn(`KvorumWarning: ${message}`);
 }
 
-/** The transport over a program's `fetch`. */
-export function overFetch(fetch: Fetch): HttpFetch {
-  return (url, init) => fetch(url, { ...withAbortSignal(init), headers: new Headers(init.headers) });
+/**
+ * The transport over a `fetch`.
+ * @param mayResend - false only for a simulated network. Browsers, Bun and Deno resend a request whose reused
+ *   connection broke, and a program's function may retry.
+ */
+export function overFetch(fetch: Fetch, mayResend = true): HttpFetch {
+  const send: HttpFetch = (url, init) => {
+    const headers = new Headers(init.headers);
+    if (init.method === "GET") markRead(headers, defaultSeams.hex);
+    // A browser's cache makes a read wait for an equal one. A Worker of an early date rejects the option.
+    const uncached = "cache" in (globalThis.Request?.prototype ?? {}) && ({ cache: "no-store" } as const);
+    return fetch(url, { ...withAbortSignal(init), ...uncached, headers });
+  };
+  send.mayResend = mayResend;
+  return send;
 }
 
 /** The transport over the global `fetch`, which a program may replace at any time. */

@@ -1,5 +1,5 @@
 /**
- * The part of HTTP that the client uses. `fetch`, undici and the command's transport provide it.
+ * The part of HTTP that the client uses. `fetch` and the transport for Node provide it.
  * @module
  */
 import type { Signal } from "./request-control.ts";
@@ -10,30 +10,34 @@ export interface HttpInit {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | Uint8Array | null;
   readonly signal: Signal;
+  /** Called in Node once the request has an established connection, and so may reach the server. */
+  readonly onConnect?: () => void;
 }
 
 export interface ChunkReader {
   read(): Promise<{ readonly value?: Uint8Array | undefined }>;
-  cancel(): Promise<void>;
+  cancel(reason?: Error): Promise<void>;
 }
 
 export interface HttpResponse {
   readonly status: number;
   readonly headers: Pick<Headers, "get">;
   readonly body: { getReader(): ChunkReader } | null;
+  /** The response has come through an HTTP proxy, which may have sent the request more than once. */
+  readonly isRelayed?: boolean | undefined;
   arrayBuffer(): Promise<ArrayBuffer>;
 }
 
-export interface HttpFetch<R = HttpResponse> {
-  (url: string, init: HttpInit): Promise<R>;
+export interface HttpFetch {
+  (url: string, init: HttpInit): Promise<HttpResponse>;
   /** Reports that a request to this address has had no response for `silentMs`. */
   onSilence?: (url: string, silentMs: number) => void;
+  /** The transport itself may send a request more than once, without reporting it. */
+  mayResend?: boolean;
 }
 
 /** A complete response. */
-export interface Reply {
-  readonly status: number;
-  readonly headers: Pick<Headers, "get">;
+export interface Reply extends Pick<HttpResponse, "status" | "headers" | "isRelayed"> {
   readonly body: Uint8Array;
 }
 
@@ -42,6 +46,7 @@ export async function replyOf(response: HttpResponse): Promise<Reply> {
   return {
     status: response.status,
     headers: response.headers,
+    isRelayed: response.isRelayed,
     body: new Uint8Array(await response.arrayBuffer()),
   };
 }

@@ -4,6 +4,7 @@ import type { ChunkReader, HttpResponse } from "./http.ts";
 /** A response whose head and body a connection pushes, and the client reads. */
 export abstract class IncomingResponse implements HttpResponse, ChunkReader {
   status = 0;
+  isRelayed = false;
   /** The headers, which are set before the response is returned. */
   declare headers: HttpResponse["headers"];
   readonly #resolve: (response: HttpResponse) => void;
@@ -73,9 +74,9 @@ export abstract class IncomingResponse implements HttpResponse, ChunkReader {
     }
   }
 
-  cancel(): Promise<void> {
+  cancel(reason?: Error): Promise<void> {
     if (this.#end === undefined) {
-      this.fail(new Error("aborted"));
+      this.fail(reason ?? new Error("aborted"));
       this.onCancel();
     }
     return Promise.resolve();

@@ -84,8 +84,10 @@ class FrameReply implements Reply {
   declare readonly status: number;
   declare readonly headers: HeadFields;
   declare readonly body: Uint8Array;
+  declare readonly isRelayed: Reply["isRelayed"];
 
-  constructor(head: string, body: Uint8Array) {
+  constructor(head: string, body: Uint8Array, isRelayed: Reply["isRelayed"]) {
+    this.isRelayed = isRelayed;
     this.status = Number.parseInt(head.slice(head.indexOf(" ")), 10);
     this.headers = new HeadFields(head);
     // The copy keeps a value that the program retains from holding the whole chunk in memory.
@@ -254,7 +256,7 @@ export class Multiplexer {
     const reader = response.body?.getReader();
     const frames = new FrameReader();
     const onFrame = (head: string, body: Uint8Array): void =>
-      attempts[Number.parseInt(head, 10)]?.settle(new FrameReply(head, body));
+      attempts[Number.parseInt(head, 10)]?.settle(new FrameReply(head, body, response.isRelayed));
     while (flight.waiting > 0) {
       const chunk = (await reader?.read())?.value;
       if (chunk === undefined) throw new TypeError("the response ended before all calls had a result");

@@ -7,7 +7,9 @@ import type * as platform from "./platform.ts";
 export const soon: typeof platform.soon = undefined;
 
 /** A browser does not say why a request failed, so it may always have been sent (R24). */
-export const ifUnsent: typeof platform.ifUnsent = () => undefined;
+export const ifUnconnected: typeof platform.ifUnconnected = () => undefined;
+
+export const markRead: typeof platform.markRead = () => {};
 
 export const schemeAdvice: typeof platform.schemeAdvice = () => undefined;
 

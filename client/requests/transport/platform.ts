@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { Outcome } from "#proto";
 import type { Seams } from "../../base/seams.ts";
 
 export { newControl, withAbortSignal } from "./request-control.ts";
@@ -17,7 +18,19 @@ function builtin<T>(name: string): T | undefined {
   return (globalThis as Globals).process?.getBuiltinModule?.(name) as T | undefined;
 }
 
-export const soon: Seams["soon"] = builtin<{ setImmediate: Seams["soon"] }>("timers")?.setImmediate;
+/** Unlike `setImmediate`, it is never one of a test runner's fake timers. */
+const scheduler = builtin<{ scheduler?: { yield(): Promise<void> } }>("timers/promises")?.scheduler;
+
+export const soon: Seams["soon"] = scheduler && ((run) => void scheduler.yield().then(run));
+
+/**
+ * Makes the headers of a read unique. In these runtimes, an interceptor of `fetch` may give a request the
+ * response to an equal one that was sent before the last write.
+ */
+export function markRead(headers: Headers, hex: Seams["hex"]): void {
+  // In a page, the header would cause a preflight request.
+  if (scheduler) headers.set("kvorum-nonce", hex(8));
+}
 
 /** An error of Node's network stack. */
 export interface NetworkError {
@@ -29,27 +42,27 @@ export interface NetworkError {
 }
 
 /**
- * The `fetch` of Bun and of Deno resends a request whose reused connection broke, so their failures to
- * connect prove nothing (R24). Their errors have no `cause` in the form of Node's.
  * @param error - what the transport threw
- * @returns the outcome and the message of an attempt, if its error proves that nothing was sent
+ * @param mayResend - the transport may have sent the request on another connection first (R24)
+ * @returns the outcome and the message of an attempt that has failed to connect
  */
-export function ifUnsent(
+export function ifUnconnected(
   error: unknown,
   detail: string,
-): { readonly outcome: "not_applied"; readonly detail: string } | undefined {
+  mayResend: boolean | undefined,
+): { readonly outcome: Outcome; readonly detail: string } | undefined {
   const { name, cause } = (error ?? {}) as { name?: string; cause?: NetworkError };
   // Deno has not permitted the connection, and its message names the missing flag.
   if (name === "NotCapable") return { outcome: "not_applied", detail };
   if (!isUnconnected(cause ?? {})) return undefined;
-  return { outcome: "not_applied", detail: `${detail}: is a node running there?` };
+  return { outcome: mayResend ? "unknown" : "not_applied", detail: `${detail}: is a node running there?` };
 }
 
 /**
  * Whether the error is a failure to connect, which alone proves that nothing was sent (R24). For most codes
  * only the system call shows that: an established socket also reports `EHOSTUNREACH`, from `read` or `write`.
  */
-export function isUnconnected({ code = "", message = "", syscall, errors }: NetworkError): boolean {
+function isUnconnected({ code = "", message = "", syscall, errors }: NetworkError): boolean {
   if (Array.isArray(errors) && errors.length > 0) return errors.every(isUnconnected);
   // A custom `fetch` may keep only the message, which starts with the system call.
   const call = syscall ?? /^(connect|read|write) E/.exec(message)?.[1];

@@ -49,13 +49,6 @@ class ScriptedServer {
   }
 
   #serve(socket: Socket, request: string): void {
-    if (request.includes("/healthz")) {
-      // The connection has left the fast path, and cannot be upgraded any more.
-      const respond = () => socket.write("HTTP/1.1 400 No\r\nContent-Length: 0\r\n\r\n");
-      socket.on("data", respond);
-      respond();
-      return;
-    }
     if (!request.includes("upgrade")) {
       this.plain.push(request);
       socket.write(`HTTP/1.1 200 OK\r\n\r\n${progress}`);
@@ -93,20 +86,8 @@ it("watches fill one channel after another, and a closed one makes room", async 
   await first?.return?.();
   await open(1, options);
   expect([server.upgrades.length, server.plain]).toEqual([2, []]);
-  expect(server.upgrades[0]).toMatch(
-    /^GET \/proxy\d+\/v1\/watch HTTP.*\r\nauthorization: Bearer t\r\n\r\n$/s,
-  );
+  expect(server.upgrades[0]).toMatch(/^GET \/proxy\d+\/v1\/watch HTTP.*\r\nauthorization: Bearer t\r\n/s);
   expect(server.frames.slice(-2)).toEqual(["0 cancel", `${channelWatchesMax} GET /v1/watch?prefix=a`]);
-});
-
-it("watches share a channel after the program's own fetch has left a connection in the pool", async () => {
-  const server = await new ScriptedServer().listen();
-  await open(0, { url: server.url });
-  await (await fetch(`${server.url}/healthz`)).text();
-  // undici reuses a connection only in the next iteration of the event loop.
-  await new Promise(setImmediate);
-  await open(2, { url: server.url });
-  expect([server.upgrades.length, server.plain]).toEqual([1, []]);
 });
 
 it("watches with different tokens share no channel", async () => {

@@ -5,7 +5,7 @@
  */
 
 import type { Socket } from "node:net";
-import { type Upgrade, upgrade } from "./dispatch.ts";
+import type { Agents } from "./agents.ts";
 import {
   acknowledgedBytesMin,
   channelFrameBytesMax,
@@ -16,8 +16,10 @@ import {
   FrameReader,
 } from "./frames.ts";
 import { HeadFields, type HttpInit, type HttpResponse } from "./http.ts";
-import { closeIdleConnections } from "./idle-connections.ts";
 import { IncomingResponse } from "./incoming.ts";
+import { type Upgrade, upgrade } from "./node-http.ts";
+import { soon } from "./platform.ts";
+import { realTime } from "./real-time.ts";
 
 /** Captures the origin, a proxy's path prefix, and the target. */
 const watchUrl = /^(https?:\/\/[^/@]+)((?:\/[!-.0->@-~]+)*?)(\/v1(?:\/ks\/[^/?]+)?\/watch\?[!-~]*)$/;
@@ -30,7 +32,7 @@ const silenceMs = 6_000;
 /** How long an address gets plain requests after it has declined a channel. */
 const plainMs = 30_000;
 
-/** The channels that accept another watch, by address and token. */
+/** The channels that accept another watch, by TLS options, address and token. */
 const available = new Map<string, Set<Channel>>();
 /** The addresses and tokens that get plain requests at present. */
 const declined = new Set<string>();
@@ -39,7 +41,11 @@ const declined = new Set<string>();
  * @returns undefined, at once or later, if the request must be sent plainly
  * @throws TypeError with the socket's error as its `cause`, like `fetch`
  */
-export function channelFetch(url: string, init: HttpInit): Promise<HttpResponse | undefined> | undefined {
+export function channelFetch(
+  agents: Agents,
+  url: string,
+  init: HttpInit,
+): Promise<HttpResponse | undefined> | undefined {
   const [, origin, prefix = "", target] = watchUrl.exec(url) ?? [];
   if (origin === undefined || init.method !== "GET" || init.signal.aborted) return undefined;
   if (Object.values(init.headers).some((value) => /[^ -~]/.test(value))) return undefined;
@@ -49,15 +55,15 @@ export function channelFetch(url: string, init: HttpInit): Promise<HttpResponse 
     if (name === "authorization" || name === "kvorum-masked-token") credentials[name] = value;
     else head += `\r\n${name}: ${value}`;
   }
-  const key = `${origin} ${prefix} ${JSON.stringify(credentials)}`;
+  const key = `${agents.keyOf(origin)}${prefix} ${JSON.stringify(credentials)}`;
   if (head.length > headLengthMax || declined.has(key)) return undefined;
-  const [channel = new Channel(key, origin + prefix, credentials)] = available.get(key) ?? [];
+  const [channel = new Channel(agents, key, origin + prefix, credentials)] = available.get(key) ?? [];
   return channel.send(head, init.signal);
 }
 
 /** Makes later watches at the origin of `url` take new channels, because the present ones may be hung. */
-export function retireChannels(url: string): void {
-  const start = `${new URL(url).origin} `;
+export function retireChannels(agents: Agents, url: string): void {
+  const start = agents.keyOf(url);
   for (const [key, channels] of available)
     if (key.startsWith(start)) for (const channel of channels) channel.retire();
 }
@@ -65,7 +71,11 @@ export function retireChannels(url: string): void {
 function decline(key: string): void {
   if (declined.has(key)) return;
   declined.add(key);
-  setTimeout(() => declined.delete(key), plainMs).unref();
+  afterWeakly(plainMs, () => declined.delete(key));
+}
+
+function afterWeakly(delayMs: number, run: () => void): () => void {
+  return realTime.after(delayMs, run, false, true);
 }
 
 type ChannelState =
@@ -79,20 +89,20 @@ type ChannelState =
 class Channel {
   readonly #key: string;
   readonly #watches = new Map<number, ChannelResponse>();
-  readonly #handshakeTimer: NodeJS.Timeout;
+  readonly #cancelHandshakeTimer: () => void;
   #state: ChannelState;
   #unsent: Frame[] = [];
   #nextId = 0;
 
   /** @param credentials - the headers of the token */
-  constructor(key: string, address: string, credentials: HttpInit["headers"]) {
+  constructor(agents: Agents, key: string, address: string, credentials: HttpInit["headers"]) {
     this.#key = key;
     // A server upgrades only a connection on its fast path (ADR 6). An idle one may have left that, at a
-    // rejected token or at a request of the program's own `fetch`.
-    closeIdleConnections(address);
-    const cancel = upgrade(`${address}/v1/watch`, channelProtocol, credentials, this.#onHandshake);
+    // rejected token.
+    const agent = agents.single(address);
+    const cancel = upgrade(agent, `${address}/v1/watch`, channelProtocol, credentials, this.#onHandshake);
     this.#state = { kind: "handshake", cancel };
-    this.#handshakeTimer = setTimeout(() => this.retire(), handshakeMs).unref();
+    this.#cancelHandshakeTimer = afterWeakly(handshakeMs, () => this.retire());
   }
 
   send(head: string, signal: HttpInit["signal"]): Promise<HttpResponse | undefined> {
@@ -145,7 +155,7 @@ class Channel {
   /** The frames of one iteration of the event loop share a packet. */
   #queue(head: string): void {
     this.#unsent.push({ head, body: "" });
-    if (this.#unsent.length === 1) setImmediate(this.#flush);
+    if (this.#unsent.length === 1) soon?.(this.#flush);
   }
 
   readonly #flush = (): void => {
@@ -163,7 +173,7 @@ class Channel {
   };
 
   #open(socket: Socket): void {
-    clearTimeout(this.#handshakeTimer);
+    this.#cancelHandshakeTimer();
     this.#state = { kind: "open", socket };
     const reader = new FrameReader();
     socket.on("data", (chunk: Buffer) => reader.push(chunk, this.#onFrame));
@@ -196,7 +206,7 @@ class Channel {
     this.#watches.clear();
     this.#update();
     if (state.kind === "handshake") {
-      clearTimeout(this.#handshakeTimer);
+      this.#cancelHandshakeTimer();
       state.cancel();
       for (const response of responses) response.sendPlainly();
     } else if (state.kind !== "closed") {

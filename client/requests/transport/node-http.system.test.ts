@@ -3,8 +3,10 @@ import https from "node:https";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
 import { Kvorum } from "../../node.ts";
-import { dispatch } from "./dispatch.ts";
-import { closeIdleConnections, trackConnections } from "./idle-connections.ts";
+import { Agents } from "./agents.ts";
+import { sendRequest } from "./node-http.ts";
+
+const agents = new Agents();
 
 /** A server that passes each request, of one packet, to `respond`. */
 async function serve(respond: (socket: Socket, request: string) => void) {
@@ -20,7 +22,12 @@ async function serve(respond: (socket: Socket, request: string) => void) {
   });
   const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const send = (key: string, signal = new AbortController().signal) =>
-    dispatch(`${origin}/v1/kv/${key}?`, { method: "GET", headers: {}, body: null, signal });
+    sendRequest(agents.pooled(origin), `${origin}/v1/kv/${key}?`, {
+      method: "GET",
+      headers: {},
+      body: null,
+      signal,
+    });
   const get = async (key: string, signal?: AbortSignal) =>
     Buffer.from(await (await send(key, signal)).arrayBuffer()).toString();
   return { origin, sockets, send, get };
@@ -39,15 +46,15 @@ it("a key request is written as one piece, with the address's path and its body'
   });
   await new Kvorum({ url: `${origin}/kv`, token: "t" }).put("a b", "é");
   expect(requests).toEqual([expect.stringMatching(/^PUT \/kv\/v1\/kv\/a%20b\?timeout=\d+ms HTTP\/1.1\r\n/)]);
-  expect(requests[0]).toContain(`\r\nhost: ${origin.slice(7)}\r\n`);
-  expect(requests[0]).toMatch(/authorization: Bearer t\r\ncontent-length: 2\r\n\r\n\xc3\xa9$/);
+  expect(requests[0]).toContain(`\r\nHost: ${origin.slice(7)}\r\n`);
+  expect(requests[0]).toMatch(/authorization: Bearer t\r\n.*content-length: 2\r\n.*\r\n\xc3\xa9$/s);
 });
 
 it("only a request that leaves the server's fast path closes its connection", async () => {
   const body = '{"items":[],"count":0,"deleted":0,"cursor":null,"revision":1,"results":[]}';
   const closing: string[] = [];
   const { origin } = await serve((socket, request) => {
-    if (request.includes("connection: close")) closing.push(/ ([^?]*)/.exec(request)![1]!);
+    if (request.includes("Connection: close")) closing.push(/ ([^?]*)/.exec(request)![1]!);
     socket.write(response(body));
   });
   const kv = new Kvorum({ url: origin, keyspace: "other" });
@@ -65,20 +72,17 @@ it("concurrent requests get their own responses, and later ones reuse the connec
   const keys = Array.from({ length: 8 }, (_, at) => `k${at}`);
   for (let round = 0; round < 3; round++) {
     expect(await Promise.all(keys.map((key) => get(key)))).toEqual(keys.map(value));
-    // undici reuses a connection only in the next iteration of the event loop.
-    await new Promise(setImmediate);
   }
   expect(sockets).toHaveLength(8);
 });
 
 it("the idle connections to an address can be closed, and those in use stay open", async () => {
-  trackConnections();
   const { get, send, sockets, origin } = await serve((socket, request) =>
     socket.write(response(keyOf(request)).replace(/slow$/, "")),
   );
   const slow = await send("slow");
   await get("a");
-  closeIdleConnections(origin);
+  agents.closeIdle(origin);
   await once(sockets[1]!, "close");
   sockets[0]!.write("slow");
   expect(Buffer.from(await slow.arrayBuffer()).toString()).toBe("slow");
@@ -123,7 +127,6 @@ it("an abort after the response leaves the connection's next request alone", asy
   const control = new AbortController();
   const { get, sockets } = await serve(echo);
   await get("a", control.signal);
-  await new Promise(setImmediate);
   const next = get("b");
   control.abort();
   expect([await next, sockets.length]).toEqual(["b", 1]);
@@ -155,7 +158,7 @@ it("an error names a TLS handshake that the server has cut short", async () => {
 it("a token with a line break inside is never sent", async () => {
   const { origin, sockets } = await serve(echo);
   await expect(new Kvorum({ url: origin, token: "a\r\nb: c", retry: false }).get("a")).rejects.toThrow(
-    "invalid authorization header",
+    'Invalid character in header content ["authorization"]',
   );
   expect(sockets).toEqual([]);
 });
@@ -168,7 +171,7 @@ it("R41: a watch's socket is paused while its events are unread, and resumed whe
   });
   const { signal } = new AbortController();
   const init = { method: "GET", headers: {}, body: null, signal };
-  const stream = await dispatch(`${origin}/v1/watch?prefix=a`, init);
+  const stream = await sendRequest(agents.single(origin), `${origin}/v1/watch?prefix=a`, init);
   // An unpaused socket is read in every iteration of the event loop.
   for (let iteration = 0; iteration < 1_000; iteration++) await new Promise(setImmediate);
   expect(sockets[0]!.writableLength).toBeGreaterThan(0);
