@@ -18,7 +18,7 @@ const numbersByHeading: Readonly<Record<string, readonly number[]>> = {
   "Routing and the HTTP API (`router`)": [6, 11, 29, 31, 48, 49, 55, 56, 58, 59, 60, 68, 100, 135, 138],
   "Redis and Consul (`router/compat`)": [22, 44, 117, 120, 124, 136],
   "The life of a node and a cluster (`node`)": [13, 17, 32, 43, 61, 69, 71, 91, 101, 126, 130],
-  "The client (`client`)": [24, 38, 39, 42, 63, 64, 72, 78, 79, 81, 88, 99, 112, 113, 132, 133],
+  "The client (`client`)": [24, 38, 39, 42, 63, 64, 72, 78, 79, 81, 88, 112, 113, 132, 133, 139],
   "Backups and standbys (`backup`)": [50, 51, 52, 75, 76, 77, 87, 102, 137],
   "The command and the dashboard (`cli`, `web`)": [20, 37, 82],
   "Packages and deployment (`scripts`, `deploy`)": [21, 57, 107],
