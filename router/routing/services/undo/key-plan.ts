@@ -306,16 +306,19 @@ export class KeyChanges {
     const own = run.transactions.all;
     const earlier = this.#earlier.all;
     const shown = (before?.value.length ?? 0) <= shownBytesMax ? before?.value : undefined;
-    const skip = (result: UndoResult): KeyPlan => ({
+    const subject = {
       key,
       value: shown,
+      earlier: { micros: run.first.micros - 1, exists: before !== undefined },
+    };
+    const skip = (result: UndoResult): KeyPlan => ({
+      ...subject,
       result,
       reverts: [],
       keeps: [...earlier, ...own],
     });
     const revert = (result: UndoResult, op?: TxnOp): KeyPlan => ({
-      key,
-      value: shown,
+      ...subject,
       result,
       op,
       reverts: own,

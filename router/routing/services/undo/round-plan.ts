@@ -99,12 +99,12 @@ export class RoundPlan {
 
   /** @returns undefined for a list or an entry that agrees with its record */
   #reportOf({ plan, state }: Finished): UndoneKey | undefined {
-    const { key, value, op, reverts } = plan;
+    const { key, value, earlier, op, reverts } = plan;
     if (this.#at.pass === "derived" && plan.result === "unchanged") return undefined;
     let result: UndoResult = plan.result;
     if (state === "rejected") result = hasLease(op) ? "lease" : "changed";
     const mayBePartial = state !== "done" && reverts.length > 0 && !this.hasAllLinked;
-    return { key, value, result: mayBePartial ? "partial" : result };
+    return { key, value, earlier, result: mayBePartial ? "partial" : result };
   }
 
   #count(at: UndoPosition, key: KeyChanges): UndoPosition {

@@ -130,6 +130,8 @@ export interface UndoneKey {
   readonly result: UndoResult;
   /** The value that the key had before the selected changes, if it had one and that is short. */
   readonly value: Uint8Array | undefined;
+  /** The last time of that earlier state. Absent for the definition and the index keys of a collection. */
+  readonly earlier?: { readonly micros: number; readonly exists: boolean } | undefined;
 }
 
 export type UndoOutcome =
