@@ -14,6 +14,8 @@ export const exitCodes = {
   unavailable: 5,
   /** The write may or may not have been applied. */
   unknown: 6,
+  /** An undo has finished, but has skipped keys. */
+  skipped: 7,
 } as const;
 
 export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes];

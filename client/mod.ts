@@ -100,7 +100,7 @@ export type {
   TxScan,
   TxScanOptions,
 } from "./transactions/callback/types.ts";
-export type { SkipReason, Undone, UndoOptions } from "./keys/undo.ts";
+export type { SkippedKey, SkipReason, Undone, UndoOptions } from "./keys/undo.ts";
 export type {
   Added,
   FailedJob,

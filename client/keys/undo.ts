@@ -9,7 +9,7 @@ import type { CallOptions, Query } from "../requests/caller.ts";
 import { retryPage } from "../requests/pages.ts";
 import { callJson, type Space } from "../requests/space.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
-import { type JsonBytes, textOf } from "../values/bytes.ts";
+import { fromJson, textOf, utf8Of } from "../values/bytes.ts";
 import { KeyPrefix } from "../values/ranges.ts";
 import { UndoRun } from "./undo-run.ts";
 
@@ -34,6 +34,19 @@ export interface UndoOptions extends Call {
 export type SkipReason =
   "changed" | "outside" | "linked" | "expired" | "lease" | "partial" | "index" | "duplicate";
 
+/** A key that an undo has left as it is. */
+export interface SkippedKey {
+  readonly key: string;
+  readonly reason: SkipReason;
+  /** The value that was not restored, as it was stored, if it is text of at most 256 bytes. */
+  readonly value?: string | undefined;
+  /**
+   * `get(key, { at })` returns the entry that was not restored, or null if the key did not exist. Absent for
+   * the definition and the index keys of a collection.
+   */
+  readonly at?: number | undefined;
+}
+
 /**
  * The result of `undo`, in numbers of keys. A record of a collection stands for its list and its index
  * entries.
@@ -48,7 +61,7 @@ export interface Undone {
   /** The keys that could not be reverted. */
   readonly skipped: number;
   /** The first 1,000 skipped keys. */
-  readonly skippedKeys: readonly { readonly key: string; readonly reason: SkipReason }[];
+  readonly skippedKeys: readonly SkippedKey[];
   /** Labels the undo's own writes, so that another undo can revert them. */
   readonly action: string;
   /** The start of the window, in µs since 1970. Without `since`, earlier changes were not selected. */
@@ -56,7 +69,7 @@ export interface Undone {
 }
 
 interface Page extends Omit<ApiType<"UndoPage">, "skipped"> {
-  readonly skipped: readonly { readonly key: JsonBytes; readonly result: SkipReason }[];
+  readonly skipped: readonly (ApiType<"UndoneKey"> & { readonly result: SkipReason })[];
 }
 
 /**
@@ -80,11 +93,11 @@ export async function undo(space: Space, range: Range, options: UndoOptions): Pr
       return page;
     });
   const finish = async (run: UndoRun<Page>): Promise<Undone> => {
-    const skippedKeys: Undone["skippedKeys"][number][] = [];
+    const skippedKeys: SkippedKey[] = [];
     let skipped = 0;
     while (!run.isFinished)
-      for (const { key, result } of (await run.next()).skipped)
-        if (skipped++ < listedKeysMax) skippedKeys.push({ key: textOf(prefix.ownKey(key)), reason: result });
+      for (const item of (await run.next()).skipped)
+        if (skipped++ < listedKeysMax) skippedKeys.push(skippedKeyOf(prefix, item));
     const { restored = 0, deleted = 0, unchanged = 0 } = run.counts;
     return { restored, deleted, unchanged, skipped, earliest: run.earliest, skippedKeys, action: own };
   };
@@ -106,4 +119,9 @@ export async function undo(space: Space, range: Range, options: UndoOptions): Pr
     const advice = `to continue, repeat the call with until: ${JSON.stringify(times["until"])}`;
     throw afterPart(error, `undo: ${progress} keys under the action ${own}; ${advice}`);
   });
+}
+
+function skippedKeyOf(prefix: KeyPrefix, { key, result, value, at }: Page["skipped"][number]): SkippedKey {
+  const text = value === undefined ? undefined : utf8Of(fromJson(value));
+  return { key: textOf(prefix.ownKey(key)), reason: result, value: text, at };
 }

@@ -15,6 +15,7 @@ const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {
   condition: "A condition did not hold.",
   unavailable: "The cluster was unavailable or timed out, and nothing was applied.",
   unknown: "The write may or may not have been applied.",
+  skipped: "An undo has finished, but has skipped keys.",
 };
 
 /** The commands whose flags the configuration reference lists. */

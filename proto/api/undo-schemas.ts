@@ -29,8 +29,13 @@ export const undoSchemas = {
       },
       value: {
         $ref: "#/components/schemas/Bytes",
-        description: "For `restored`: the value, if it has at most 256 bytes",
+        description: "For a restored or skipped key: its earlier value, if that has at most 256 bytes",
       },
+      at: {
+        description: "For a skipped key: a read at this time returns the state that the undo did not restore",
+        type: "integer",
+      },
+      absent: { description: "For a skipped key: true if it did not exist at that time", type: "boolean" },
     },
   },
   UndoPage: {
@@ -128,7 +133,7 @@ export const undoSchemas = {
           duplicate: 0,
         },
         samples: [{ key: "users/ada", result: "restored", value: "Ada" }],
-        skipped: [{ key: "users/bob", result: "changed" }],
+        skipped: [{ key: "users/bob", result: "changed", value: "Bob", at: 1772366400000006 }],
         index_keys: 0,
         written: 1,
         in_doubt: 0,

@@ -65,11 +65,12 @@ it("labels every kind of write with an action, and reverts it beside other write
     restored: 7,
     deleted: 4,
     skipped: 1,
-    skippedKeys: [{ key: "kinds/later", reason: "changed" }],
+    skippedKeys: [{ key: "kinds/later", reason: "changed", value: "old" }],
   };
   expect(await kv.undo(range, { action, dryRun: true })).toMatchObject(counts);
   const undone = await kv.undo(range, { action });
   expect(undone).toMatchObject(counts);
+  expect(await view.get("later", { at: undone.skippedKeys[0]?.at })).toMatchObject({ value: "old" });
   const values = Object.fromEntries((await view.scan({}).toArray()).map(({ key, value }) => [key, value]));
   expect(values).toEqual({
     ...Object.fromEntries(before.map(({ key }) => [key, "old"])),

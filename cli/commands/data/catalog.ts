@@ -71,7 +71,7 @@ export const dataCommands: readonly Command[] = [
     examples: [
       "kvorum undo --prefix users/ --since 10m --dry-run",
       "kvorum undo --prefix users/ --since 2h --until 1h --by migration",
-      "kvorum undo config --since 2026-03-01T12:00:00Z --yes",
+      "kvorum undo config --since 2026-03-01T12:00:00Z --yes      # exit code 7 if the key is skipped",
     ],
     ...writing([
       ...range,

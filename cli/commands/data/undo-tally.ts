@@ -1,6 +1,5 @@
 import { UndoRun } from "#client/shared";
 import type { ApiType } from "#proto";
-import { collectionKeyPattern } from "#proto/responses";
 import { plural } from "#runtime";
 import type { Api } from "../../api/api.ts";
 import { asDocument } from "../../api/documents.ts";
@@ -29,8 +28,14 @@ export const resultTexts: Readonly<Record<Result, string>> = {
   index: "skipped: it needs an index to be built or dropped",
   duplicate: "skipped: another record has its earlier value in a unique index",
 };
-/** The reasons that the user can remove. */
+/** What the user can do about each reason for a skip. */
 const remedies: Readonly<Partial<Record<Result, string>>> = {
+  changed:
+    "to discard the later changes too, undo the key with --since alone; to keep them, combine the earlier value with the present one, with kvorum put or kvorum incr",
+  linked: "resolve the other skipped keys of its transaction and repeat the undo, and omit --type",
+  expired: "if the earlier value is still needed, write it with kvorum put and a new TTL",
+  lease: "if the earlier value is still needed, write it with kvorum put, without that lease",
+  partial: "compare the key with the other keys of its transaction, and correct it with kvorum put",
   outside:
     "select a shorter prefix that has all keys of the transactions; for a collection, --prefix 'NAME!'",
   index:
@@ -56,7 +61,6 @@ export class Tally extends UndoRun<Page> {
   isComplete = true;
   /** A write has had no response, so `reverted` may be too low until the run has finished. */
   hasLostResponse = false;
-  #hasSkippedRecord = false;
 
   constructor(context: Context, given: UndoArguments, options: TallyOptions) {
     super((cursor) => this.#request(context, given, options, cursor));
@@ -68,7 +72,6 @@ export class Tally extends UndoRun<Page> {
     this.isComplete &&= page.complete === true;
     this.isNearLimit ||= page.near_limit === true;
     this.hasLostResponse ||= page.in_doubt > 0 || this.writes > this.written;
-    this.#hasSkippedRecord ||= page.skipped.some(isOutsideRecord);
     for (const key of [...page.samples, ...page.skipped])
       if (this.samples.filter(({ result }) => result === key.result).length < samplesMax)
         this.samples.push(key);
@@ -90,12 +93,6 @@ export class Tally extends UndoRun<Page> {
   get advice(): string {
     const reasons = results.filter((result) => this.counts[result] > 0 && result in remedies);
     return reasons.map((result) => `${result}: ${remedies[result]}\n`).join("");
-  }
-
-  /** It has achieved nothing in a collection, but another command could. Plain keys do not count. */
-  get isBlocked(): boolean {
-    const { unchanged, index, duplicate } = this.counts;
-    return this.writes + unchanged === 0 && (index + duplicate > 0 || this.#hasSkippedRecord);
   }
 
   get summary(): string {
@@ -145,10 +142,4 @@ export class Tally extends UndoRun<Page> {
       throw new CommandError(exitCodes.failed, "the response lacks the counts: is this a Kvorum node?");
     return page as Page;
   }
-}
-
-function isOutsideRecord({ key, result }: UndoneKey): boolean {
-  return (
-    result === "outside" && typeof key === "string" && collectionKeyPattern.exec(key)?.[2] === "records/"
-  );
 }

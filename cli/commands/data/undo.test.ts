@@ -38,14 +38,17 @@ describe("undo", () => {
   const last = ok({
     ...page,
     counts: { deleted: 1, changed: 1 },
-    skipped: [{ key: "a/2\n", result: "changed" }],
+    skipped: [{ key: "a/2\n", result: "changed", value: "100", at: since }],
   });
   const argv = ["undo", "--prefix", "a/", "--since", sinceText, "--by", "ada"];
 
   it("previews, reverts what the preview selected, and prints the command that undoes it", async () => {
     respondWith(first, last, first, last);
     const { code, out, err } = await fixture.kvorum(argv, { answer: "y" });
-    expect([code, out]).toEqual([0, "skipped (changed): a/2\\n\nrestored 2 keys, deleted 1, skipped 1\n"]);
+    expect([code, out]).toEqual([
+      7,
+      `skipped (changed): a/2\\n, which at ${sinceText} was 100\nrestored 2 keys, deleted 1, skipped 1\n`,
+    ]);
     expect(err).toContain("  2 to restore\n    a/1 = x\\x1b\n    …\n  1 to delete\n");
     expect(err).toContain(`kvorum undo --prefix a/ --since ${untilText} --action ${actionOf(2)}\n`);
     expect(actionOf(3)).toBe(actionOf(2));
@@ -147,20 +150,32 @@ describe("undo", () => {
   });
 
   it.each([
-    ["a!records/1", "outside", 4, "--prefix 'NAME!'"],
-    ["a/1", "outside", 0, "select a shorter prefix"],
-    ["a!records/1", "index", 4, "call dropIndex, repeat the undo, and call buildIndex"],
-    ["a!records/1", "duplicate", 4, "change or delete the records"],
-    ["a!records/1", "changed", 0, "changed again since"],
-  ])("R99: if its only key %s is %s, it exits with %i and says why", async (key, result, exit, text) => {
+    ["a!records/1", "outside", "--prefix 'NAME!'"],
+    ["a!records/1", "index", "call dropIndex, repeat the undo, and call buildIndex"],
+    ["a!records/1", "duplicate", "change or delete the records"],
+    ["a/1", "changed", "kvorum put or kvorum incr"],
+    ["a/1", "linked", "resolve the other skipped keys"],
+    ["a/1", "expired", "a new TTL"],
+    ["a/1", "lease", "without that lease"],
+  ])("R139: if its only key %s is %s, it exits with 7 and names the remedy", async (key, result, text) => {
     const skipped = ok({ ...page, counts: { [result]: 1 }, skipped: [{ key, result }] });
     respondWith(skipped, skipped);
     const { code, out, err } = await fixture.kvorum([...argv, "--yes"]);
-    expect([code, out]).toEqual([
-      exit,
-      `skipped (${result}): ${key}\nrestored 0 keys, deleted 0, skipped 1\n`,
-    ]);
+    expect([code, out]).toEqual([7, `skipped (${result}): ${key}\nrestored 0 keys, deleted 0, skipped 1\n`]);
     expect(err).toContain(text);
+  });
+
+  it.each([
+    [{ at: since, absent: true }, `, which at ${sinceText} was absent`],
+    [{ at: since }, `, which at ${sinceText} was a value too long to show`],
+  ])("describes an earlier state without a value: %j", async (earlier, text) => {
+    const skipped = ok({
+      ...page,
+      counts: { changed: 1 },
+      skipped: [{ key: "k", result: "changed", ...earlier }],
+    });
+    respondWith(skipped, skipped);
+    expect((await fixture.kvorum([...argv, "--yes"])).out).toContain(`skipped (changed): k${text}\n`);
   });
 
   it("R77: says what the window keeps it from reverting", async () => {

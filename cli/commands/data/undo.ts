@@ -129,11 +129,7 @@ async function revert(context: Context, selected: UndoArguments, preview: Tally)
   if (written !== undefined && !context.values.get(set.json, false))
     io.err(`To undo this undo: ${written.undo}\n`);
   if (tally.advice !== preview.advice) io.err(tally.advice);
-  if (tally.counts.partial === 0) return exitCodeOf(tally);
-  throw new CommandError(
-    exitCodes.condition,
-    `the transactions of ${plural(tally.counts.partial, "key")} may be reverted only in part; check the keys listed as partial`,
-  );
+  return exitCodeOf(tally);
 }
 
 interface Unfinished {
@@ -196,19 +192,35 @@ function countsOf({ counts, indexKeys }: Tally): object {
   return { counts, index_keys: indexKeys };
 }
 
-/** @throws CommandError */
-function exitCodeOf({ isBlocked }: Tally): number {
-  if (isBlocked) throw new CommandError(exitCodes.condition, "nothing was reverted: every key was skipped");
-  return exitCodes.ok;
+/** @throws CommandError if the undo has left a selected change in place */
+function exitCodeOf({ counts, skipped }: Tally): number {
+  if (counts.partial > 0)
+    throw new CommandError(
+      exitCodes.condition,
+      `the transactions of ${plural(counts.partial, "key")} may be reverted only in part; check the keys listed as partial`,
+    );
+  if (skipped === 0) return exitCodes.ok;
+  throw new CommandError(
+    exitCodes.skipped,
+    `the undo is incomplete: ${plural(skipped, "key was", "keys were")} skipped; kvorum get KEY --at TIME reads an earlier value`,
+  );
 }
 
 /** One line for each key, so that the list needs no memory. */
 function listSkipped({ values, io }: Context, { skipped }: Page): Promise<void> {
   const asJson = values.get(set.json, false);
   const lineOf = (item: UndoneKey): string =>
-    asJson ? JSON.stringify(item) : `skipped (${item.result}): ${plainText(item.key)}`;
+    asJson ? JSON.stringify(item) : `skipped (${item.result}): ${plainText(item.key)}${earlierText(item)}`;
   if (skipped.length > 0) io.out(skipped.map((item) => `${lineOf(item)}\n`).join(""));
   return io.flushed();
+}
+
+/** The state that the undo does not restore in a skipped key. */
+function earlierText({ value, at, absent }: UndoneKey): string {
+  if (at === undefined) return "";
+  const time = `at ${formatTime(at)}`;
+  if (absent === true) return `, which ${time} was absent`;
+  return `, which ${time} was ${value === undefined ? "a value too long to show" : plainText(value)}`;
 }
 
 function shortened(text: string): string {
@@ -233,8 +245,11 @@ function previewText(
   const span = `${since === undefined ? "up" : `from ${formatTime(since)}`} to ${formatTime(until)}`;
   const index = `${plural(indexKeys, "index key")} of collections, which follow their records`;
   if (total === 0) return `no change ${span} matches${indexKeys > 0 ? `, apart from ${index}` : ""}\n`;
-  const sampleOf = ({ key, value }: UndoneKey): string =>
-    `    ${plainText(key)}${value === undefined ? "" : ` = ${shortened(plainText(value))}`}`;
+  const sampleOf = ({ key, result, value }: UndoneKey): string => {
+    if (value === undefined) return `    ${plainText(key)}`;
+    const shown = shortened(plainText(value));
+    return `    ${plainText(key)}${result === "restored" ? ` = ${shown}` : `, earlier ${shown}`}`;
+  };
   const sections = results.flatMap((result) => {
     const shown = samples.filter((sample) => sample.result === result).map(sampleOf);
     const more = counts[result] > shown.length ? ["    …"] : [];

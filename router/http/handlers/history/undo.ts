@@ -60,8 +60,10 @@ export function serveUndo(exchange: Exchange, services: Pick<Services, "undo">):
       action,
       cursor: rest === undefined ? null : recordedCursorOf({ action }, [digest, ...positionFields(rest)]),
     };
-    const count = keys.filter(({ result }) => result === "restored" || result === "deleted").length;
-    exchange.audit?.note({ count, action, isPartial: rest !== undefined });
+    // `keys` also has those that a lost attempt has written, which that attempt has counted (R84).
+    const isInDoubt = outcome.keysInDoubt > 0;
+    exchange.audit?.note({ count: outcome.writtenKeys, action, isPartial: rest !== undefined && !isInDoubt });
+    if (isInDoubt) exchange.audit?.failed("timeout", "unknown");
     exchange.json(200, "Cache-Control: no-store\r\n", page);
   });
 }
@@ -119,9 +121,10 @@ function summaryOf(keys: readonly UndoneKey[]): Pick<ApiType<"UndoPage">, "count
   >;
   const samples: ApiType<"UndoneKey">[] = [];
   const skipped: ApiType<"UndoneKey">[] = [];
-  for (const { key, result, value } of keys) {
+  for (const undone of keys) {
+    const { key, result, value } = undone;
     counts[result] += 1;
-    if (skippedResults.some((reason) => reason === result)) skipped.push({ key: jsonOfBytes(key), result });
+    if (skippedResults.some((reason) => reason === result)) skipped.push(skippedView(undone));
     else if (counts[result] <= samplesMax)
       samples.push({
         key: jsonOfBytes(key),
@@ -130,4 +133,14 @@ function summaryOf(keys: readonly UndoneKey[]): Pick<ApiType<"UndoPage">, "count
       });
   }
   return { counts, samples, skipped };
+}
+
+function skippedView({ key, result, value, earlier }: UndoneKey): ApiType<"UndoneKey"> {
+  return {
+    key: jsonOfBytes(key),
+    result,
+    ...(value && { value: jsonOfBytes(value) }),
+    ...(earlier && { at: earlier.micros }),
+    ...(earlier?.exists === false && { absent: true }),
+  };
 }
