@@ -211,6 +211,62 @@ describe("the audit log (R84)", () => {
     ]);
   });
 
+  it("counts the keys of an undo once, although a page is repeated after a lost response", async () => {
+    fill("lost/1", "lost/2", "lost/3");
+    const { action, since, until } = (await front.send("DELETE /v1/scan?prefix=lost/")).json();
+    const line = `POST /v1/undo?prefix=lost/&since=${since}&until=${until}&action=${action}`;
+    const sent = { headers: { "kvorum-action": "undo-lost" } };
+    const records = await front.added(async () => {
+      await front.send(line, sent);
+      expect((await front.send(line, sent)).json()).toMatchObject({ counts: { restored: 3 } });
+    });
+    expect(records.map(({ count }) => count)).toEqual([3, 0]);
+  });
+
+  it("counts the keys of a repeated batch once", async () => {
+    const headers = { "kvorum-action": "restore-repeated", "idempotency-key": "repeated" };
+    const sent = { body: { ops: [{ put: { key: "repeated", value: "the-value" } }] }, headers };
+    const records = await front.added(async () => {
+      await front.send("POST /v1/batch", sent);
+      await front.send("POST /v1/batch", sent);
+      cluster.clock.advance(10_000);
+    });
+    expect(records).toMatchObject([{ operation: "restore", count: 1 }]);
+  });
+
+  it("says that a count is a lower bound if a shard's response was lost", async () => {
+    fill("doubt/1", "doubt/2");
+    const { router, services } = cluster.front;
+    const lost = {
+      kind: "failed",
+      code: "timeout",
+      outcome: "unknown",
+      detail: "lost",
+      attempts: 1,
+    } as const;
+    const deleteRange = router.deleteRange.bind(router);
+    const undo = services.undo.bind(services);
+    vi.spyOn(router, "deleteRange").mockImplementationOnce((intent, done) =>
+      deleteRange(intent, () => done({ ...lost, deletedAtLeast: 1 })),
+    );
+    vi.spyOn(services, "undo").mockImplementationOnce((intent, done) =>
+      undo(intent, (page) =>
+        done(page.kind === "failed" ? page : { ...page, writtenKeys: 1, keysInDoubt: 1 }),
+      ),
+    );
+    onTestFinished(() => void vi.restoreAllMocks());
+    const headers = { "kvorum-action": "doubt" };
+    const since = cluster.clock.wallMicros();
+    const records = await front.added(async () => {
+      await front.send("DELETE /v1/scan?prefix=doubt/", { headers });
+      await front.send(`POST /v1/undo?prefix=doubt/&since=${since}&action=doubt`);
+    });
+    expect(records).toMatchObject([
+      { operation: "deleteRange", outcome: "unknown", count: 1 },
+      { operation: "undo", outcome: "unknown", count: 1 },
+    ]);
+  });
+
   it("has one record for all requests of a restore, and for all pages of a range delete", async () => {
     const headers = { "kvorum-action": "restore-0123", "kvorum-bulk": "1" };
     let pages = 0;

@@ -29,7 +29,8 @@ export const auditSchemas = {
       },
       code: { description: "The error code, or `replayed` for the repeat of a request", type: "string" },
       count: {
-        description: "The keys that changed or, for `denied` and `auth`, the requests",
+        description:
+          "The keys that its requests have changed; a lower bound after an unknown outcome. For `denied` and `auth`, the requests",
         type: "integer",
       },
       action: { description: "Selects the operation's changes in key history", type: "string" },

@@ -143,9 +143,11 @@ export class RouterCalls {
     for (;;) {
       this.restart();
       const page = await this.#call<RangeDeleteOutcome>((done) =>
-        this.#router.deleteRange({ ...intent, ...this.#common }, (outcome) =>
-          done(isFailure(outcome) ? afterDeletes(outcome, count) : outcome),
-        ),
+        this.#router.deleteRange({ ...intent, ...this.#common }, (outcome) => {
+          if (!isFailure(outcome)) return done(outcome);
+          this.#exchange.audit?.note({ count: outcome.deletedAtLeast });
+          done(afterDeletes(outcome, count));
+        }),
       );
       const { deleted, rest, from, action } = page;
       count += deleted;

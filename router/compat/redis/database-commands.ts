@@ -314,8 +314,10 @@ function flush(
   if (context.isClosed()) return done(ok, { outcome: "partial", ...progress });
   const intent = { keyspace: keyspaceOf(database), ...position, attribution, timeoutMs };
   context.router.deleteRange(intent, (outcome) => {
-    if (outcome.kind === "failed" && !isMissing(outcome))
-      return done(errorOf(outcome), { ...resultOfFailure(outcome.code, outcome.outcome), ...progress });
+    if (outcome.kind === "failed" && !isMissing(outcome)) {
+      const result = resultOfFailure(outcome.code, outcome.outcome);
+      return done(errorOf(outcome), { ...result, ...progress, count: count + (outcome.deletedAtLeast ?? 0) });
+    }
     const page = outcome.kind === "failed" ? undefined : outcome;
     const { rest, from, action, deleted = 0 } = page ?? {};
     // All pages share the action of the first, so that one undo selects them.

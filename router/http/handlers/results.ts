@@ -44,7 +44,8 @@ function expiryField(expiresMs: number | undefined): { expires?: string } {
   return expiresMs === undefined ? {} : { expires: new Date(expiresMs).toISOString() };
 }
 
-/** 1 if the operation has put or deleted its key, and otherwise 0. */
+/** 1 if the operation has put or deleted its key, and otherwise 0. A replay changes nothing. */
 export function keysChangedBy(outcome: OpOutcome): number {
+  if (outcome.replayed === true) return 0;
   return Number(outcome.kind === "put" || (outcome.kind === "deleted" && outcome.deleted));
 }

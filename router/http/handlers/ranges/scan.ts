@@ -118,7 +118,10 @@ export class ScanHandler {
       requester: exchange,
     };
     this.#context.router.deleteRange(intent, (outcome) => {
-      if (outcome.kind === "failed") return this.#fail(exchange, outcome);
+      if (outcome.kind === "failed") {
+        exchange.audit?.note({ count: outcome.deletedAtLeast });
+        return this.#fail(exchange, outcome);
+      }
       const { deleted, rest, action } = outcome;
       exchange.audit?.note({ count: deleted, action, isPartial: rest !== undefined });
       const isPlain = rest === undefined || (action === undefined && outcome.from === undefined);
