@@ -41,7 +41,11 @@ function loweredCounts(before: Spreads, after: Spreads): Measure[] {
 /** Counts the moves and the transfers among steps that are one or the other. */
 export function workText(steps: readonly PlannedStep[]): string {
   const moves = steps.filter(({ action }) => action === "move").length;
-  return `move ${plural(moves, "replica")} and transfer ${plural(steps.length - moves, "leader")}`;
+  const transfers = steps.length - moves;
+  return [
+    ...(moves > 0 ? [`move ${plural(moves, "replica")}`] : []),
+    ...(transfers > 0 ? [`transfer ${plural(transfers, "leader")}`] : []),
+  ].join(" and ");
 }
 
 export function rebalanceReason(parts: Parts, before: Spreads, after: Spreads): string {

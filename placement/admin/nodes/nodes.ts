@@ -113,7 +113,8 @@ export function decommissionNode(context: AdminContext, parameters: Parameters, 
   if (plan.blockers.length > 0) throw new AdminError("blocked", plan.reason, body);
   const tasks = tasksOf(plan.steps);
   const total = groupsOn(model.state, row.id).length;
-  const reason = `decommission ${row.name}: move its ${plural(total, "replica")}`;
+  const work = total === 0 ? "it holds no replica" : `move its ${plural(total, "replica")}`;
+  const reason = `decommission ${row.name}: ${work}`;
   const job = { kind: "decommission", reason, node: row.id, shards: [], total, tasks, plan: planId } as const;
   const command: Command = isRepeated
     ? { name: "job.begin", job }
