@@ -8,6 +8,8 @@
 export const gates = {
   /** A transaction claims its caller's idempotency key in the keyspace that the key protects (R70). */
   claims: 12,
+  /** The end of a job lets its irrevocable operations finish, and fails no task (ADR 141). */
+  cleanCancels: 12,
 } as const;
 
 /** @param version - absent before the cluster has one */

@@ -55,11 +55,19 @@ function ended(context: Context, operation: ApiType<"Operation">, done: string):
   const note = typeof detail === "string" ? ` (${show(detail)})` : "";
   if (state === "done") return print(context, operation, () => `${done}${note}\n`);
   if (context.values.get(json, false)) context.io.out(`${JSON.stringify(operation)}\n`);
-  const why = show(detail ?? reason);
+  const why = [show(detail ?? reason), ...holdLines(operation)].join("\n  ");
   throw new CommandError(
     exitCodes.failed,
     `operation ${id} ${state === "failed" ? "failed" : `was ${state}`}: ${why}`,
   );
+}
+
+/** Says for how long a cancelled rebalance holds automatic balancing, if one does. */
+export function holdLines({ balancing_held_until: until }: { balancing_held_until?: string }): string[] {
+  if (until === undefined) return [];
+  return [
+    `automatic balancing is held until ${show(until)}; kvorum rebalance resumes it now, and kvorum config set rebalance_enabled=false keeps it off`,
+  ];
 }
 
 export interface Progress {

@@ -104,3 +104,32 @@ describe("a rebalance with splits", () => {
     },
   );
 });
+
+describe("a rebalance that is cancelled during its split", () => {
+  it.each([
+    { step: "suggest", shards: 1, detail: "cancelled by an operator" },
+    { step: "split", shards: 4, detail: "cancelled by an operator; shard 1 was split" },
+  ])("at the step $step leaves $shards shards, and its record says so", ({ step, shards, detail }) => {
+    const cluster = grown("range", 4);
+    const { operation: id } = rebalance(cluster, { split: true });
+    const split = () => cluster.model?.state.operations.values().find(({ kind }) => kind === "split");
+    const stepNow = (): string | undefined => split()?.steps[split()?.at ?? 0]?.kind;
+    // The split ends within one step of `until`.
+    for (let ms = 0; ms < 5_000 && stepNow() !== step; ms++) cluster.run(1);
+    expect(cluster.admin("operations.cancel", { id })).toMatchObject({ body: { state: "cancelled" } });
+    cluster.run(5_000);
+    const record = cluster.admin("operations.get", { id }).body as ApiType<"Operation">;
+    expect([cluster.shards().length, record.detail]).toEqual([shards, detail]);
+    expect(split()?.state).toBe(shards === 1 ? "cancelled" : "done");
+    expect(new Set(record.steps?.map((one) => one.detail ?? one.state))).toEqual(new Set(["cancelled"]));
+  });
+
+  it("rejects the cancel of the split itself, once that is ordered", () => {
+    const cluster = grown("range", 4);
+    rebalance(cluster, { split: true });
+    const ordered = () =>
+      cluster.model?.state.operations.values().find(({ steps }) => steps[0]?.kind === "split");
+    for (let ms = 0; ms < 5_000 && ordered() === undefined; ms++) cluster.run(1);
+    expect(cluster.admin("operations.cancel", { id: ordered()?.id })).toMatchObject({ code: "conflict" });
+  });
+});

@@ -1,6 +1,7 @@
 import type { NodeId } from "#proto";
 import { plural } from "#runtime";
 import { lacksSuccessor, whyNoQuorum, whyNoTarget } from "../model/absence.ts";
+import { whyNoBalancing } from "../model/balancing-hold.ts";
 import { countShards, isOn, selectOn, shardsWhere } from "../model/cohorts.ts";
 import { failureCooldownMs, hasJustLeft, recentOperations } from "../model/cooldowns.ts";
 import {
@@ -109,7 +110,7 @@ function isMovingJobRunning(model: Model): boolean {
 
 /** Balancing also waits for repairs, which need the bandwidth of the same leaders (R107). */
 export function isBalancingPaused(model: Model): boolean {
-  if (!model.settings.rebalance_enabled || isMovingJobRunning(model) || isRepairRunning(model)) return true;
+  if (whyNoBalancing(model) !== undefined || isMovingJobRunning(model) || isRepairRunning(model)) return true;
   // A change of the replica count could add a replica on the node that balancing has just relieved of it.
   return recentOperations(model, "replicas", failureCooldownMs).some(
     ({ row }) => row.kind === "replica_count" && (row.state === "running" || row.state === "failed"),
@@ -117,8 +118,10 @@ export function isBalancingPaused(model: Model): boolean {
 }
 
 /** Like all background balancing, an automatic rebalance gives way to the operator and to R106. */
-function whyYield({ settings, state }: Model, { tasks }: JobRow): string | undefined {
-  if (!settings.rebalance_enabled) return "rebalance_enabled is off";
+function whyYield(model: Model, { tasks }: JobRow): string | undefined {
+  const { state } = model;
+  const stopped = whyNoBalancing(model);
+  if (stopped !== undefined) return stopped;
   const mismatched = tasks.find((task) => task.state === "waiting" && isMismatched(state, task.shard));
   if (mismatched !== undefined) return `the replicas of shard ${mismatched.shard} differ`;
   const requested = requestedJob({ state });

@@ -1,4 +1,5 @@
 import { type NodeId, tiers } from "#proto";
+import { whyNoBalancing } from "../model/balancing-hold.ts";
 import { selectSample } from "../model/cohorts.ts";
 import { failureCooldownMs, hasJustLeft, recentOperations, returnCooldownMs } from "../model/cooldowns.ts";
 import { targetsFor } from "../model/eligibility.ts";
@@ -43,7 +44,7 @@ const spreadingMs = 60_000;
 
 /** Balances leader counts across the settled nodes of each tier. It plans nothing for a balanced cluster. */
 export function* balanceLeaders(model: Model): Steps<Command[]> {
-  if (!model.settings.rebalance_enabled || !model.warm || awaitsRequestedPlan(model)) return [];
+  if (whyNoBalancing(model) !== undefined || !model.warm || awaitsRequestedPlan(model)) return [];
   const transfers = recentOperations(model, "leaders", failureCooldownMs);
   // A plan is correct only if no transfer of an earlier plan is still running.
   if (transfers.some(({ row }) => row.state === "running")) return [];

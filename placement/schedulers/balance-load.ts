@@ -5,6 +5,7 @@
 import type { NodeId } from "#proto";
 import { isBalancingPaused, requestedJob } from "../checkers/jobs.ts";
 import { loadSplits } from "../checkers/splits.ts";
+import { whyNoBalancing } from "../model/balancing-hold.ts";
 import { loadJobs } from "../model/load-moves.ts";
 import { type Checker, type Model, nameOf } from "../model/model.ts";
 import { isRepairRunning } from "../model/priority.ts";
@@ -21,7 +22,7 @@ const movesRememberedMs = 3_600_000;
 
 export const balanceLoad: Checker = (model) => {
   const due = [...(model.overloads ?? [])].filter(([, sum]) => sum >= excessSecondsMin).map(([node]) => node);
-  if (due.length === 0 || !model.settings.rebalance_enabled) return [];
+  if (due.length === 0 || whyNoBalancing(model) !== undefined) return [];
   // An automatic job would give way to these at once.
   if (isRepairRunning(model) || requestedJob(model) !== undefined) return [];
   const relief = new Relief(model, due);

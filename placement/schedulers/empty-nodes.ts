@@ -2,6 +2,7 @@
 import type { ApiType, GroupId, NodeId, Tier } from "#proto";
 import { plural } from "#runtime";
 import { isBalancingPaused, isFinished } from "../checkers/jobs.ts";
+import { whyNoBalancing } from "../model/balancing-hold.ts";
 import { selectAll, selectSample } from "../model/cohorts.ts";
 import { isInternal, isJoining } from "../model/conditions.ts";
 import { Eligibility, obstacleText } from "../model/eligibility.ts";
@@ -227,9 +228,10 @@ function byScheduling(model: Model, { row: { id } }: NodeModel): Explanation {
     cause: "pending",
     reason: `replicas arrive after ${event}`,
   });
-  if (!model.settings.rebalance_enabled) {
-    const reason =
-      "rebalance_enabled is off: replicas arrive after it is turned on, or with kvorum rebalance";
+  const stopped = whyNoBalancing(model);
+  if (stopped !== undefined) {
+    const when = model.settings.rebalance_enabled ? "then" : "after it is turned on";
+    const reason = `${stopped}: replicas arrive ${when}, or with kvorum rebalance`;
     return { cause: "balancing_off", reason };
   }
   if (isRepairRunning(model)) return after("the running repairs");

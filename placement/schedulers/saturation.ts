@@ -1,6 +1,8 @@
 /** Why a node is saturated, and what an operator can do about it. @module */
+
 import { type ApiType, type Indivisibility, indivisibilityTexts, type NodeId } from "#proto";
 import { allowsOverloadSplits } from "../checkers/splits.ts";
+import { whyNoBalancing } from "../model/balancing-hold.ts";
 import { obstacleText } from "../model/eligibility.ts";
 import { samplingReplica } from "../model/load.ts";
 import { recentSplitChildren } from "../model/load-moves.ts";
@@ -81,9 +83,11 @@ class Diagnosis {
   }
 
   #balancing(): Saturation {
-    if (this.#model.settings.rebalance_enabled)
+    const stopped = whyNoBalancing(this.#model);
+    if (stopped === undefined)
       return { cause: "balancing", detail: "placement moves load to other nodes, if it lasts" };
-    const detail = "other nodes have room, but rebalance_enabled is off: turn it on, or run kvorum rebalance";
+    const remedy = this.#model.settings.rebalance_enabled ? "wait" : "turn it on";
+    const detail = `other nodes have room, but ${stopped}: ${remedy}, or run kvorum rebalance`;
     return { cause: "disabled", detail };
   }
 

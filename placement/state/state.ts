@@ -23,6 +23,7 @@ import type {
   ScrubRun,
   ShardRow,
   StandbyRow,
+  Step,
   TokenRow,
 } from "./records.ts";
 
@@ -146,4 +147,13 @@ export function groupsOn(state: PlacementState, node: NodeId): GroupId[] {
   const held = (descriptor: ShardDescriptor): boolean => descriptor.replicas.some((r) => r.nodeId === node);
   const shards = [...state.shards.values()].filter((row) => held(row.descriptor));
   return [...(held(state.own) ? [0] : []), ...shards.map((row) => row.descriptor.id)];
+}
+
+/**
+ * Whether the order that makes the operation's change may be in its group's log. The change then takes effect
+ * even if the operation ends.
+ */
+export function isIrrevocable({ kind, steps, at }: OperationRow): boolean {
+  const isDecisive = (step: Step): boolean => step.kind === "split" || (step.kind === "conf" && step.joint);
+  return kind === "transfer_leader" || steps.slice(0, at + 1).some(isDecisive);
 }

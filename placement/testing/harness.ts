@@ -147,7 +147,12 @@ export interface TestNode {
 type OwnParts = Pick<PlacementDependencies, "info" | "condition" | "shards" | "orders" | "routes">;
 
 /** Builds the dependencies that describe a node and its shards. */
-function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, routes: Routes): OwnParts {
+function ownPartsOf(
+  name: string,
+  shards: ReadonlyMap<GroupId, BareShard>,
+  routes: Routes,
+  supports: number,
+): OwnParts {
   return {
     info: {
       name,
@@ -156,7 +161,7 @@ function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, route
       pid: 1,
       version: "0.1.0",
       startedAtMs: 1_700_000_000_000,
-      supports: previousClusterVersion,
+      supports,
     },
     condition: () => ({ diskFreeBytes: 1e9, diskTotalBytes: 2e9, bytes: 100, fsyncP99Ms: 1 }),
     shards: {
@@ -201,10 +206,13 @@ export class PlacementHarness extends VirtualCluster<string> {
   readonly ids: Map<string, NodeId> = new Map();
   readonly wallSkewMicros: Map<string, number> = new Map();
   readonly #spec: KeyspaceSpec;
+  /** The cluster version that all nodes support. */
+  readonly #version: number;
 
-  constructor(options: { seed?: number; defaultKeyspace?: Partial<KeyspaceSpec> } = {}) {
+  constructor(options: { seed?: number; defaultKeyspace?: Partial<KeyspaceSpec>; version?: number } = {}) {
     super(options.seed ?? 1);
     this.#spec = { shards: 16, replicas: 3, partition: "hash", ...options.defaultKeyspace };
+    this.#version = options.version ?? previousClusterVersion;
   }
 
   /** Starts the first node of the cluster. */
@@ -221,7 +229,7 @@ export class PlacementHarness extends VirtualCluster<string> {
         http: `${name}:7401`,
         labels: {},
         version: "0.1.0",
-        supports: previousClusterVersion,
+        supports: this.#version,
         nonce: `nonce-${name}`,
       },
       wallMicros: this.clock.wallMicros(),
@@ -241,7 +249,7 @@ export class PlacementHarness extends VirtualCluster<string> {
       http: `${name}:7401`,
       labels: {},
       version: "0.1.0",
-      supports: previousClusterVersion,
+      supports: this.#version,
     };
     requestToJoin({ joins, clock: this.clock }, request, 20_000, (result) => {
       joins.close();
@@ -277,8 +285,8 @@ export class PlacementHarness extends VirtualCluster<string> {
     const base = { clusterId, nodeId, boot, engine, clock, logger: silentLogger, ...network };
     const placement: Placement = new Placement({
       ...base,
-      ...ownPartsOf(name, shards, routes),
-      clusterVersion: previousClusterVersion,
+      ...ownPartsOf(name, shards, routes, this.#version),
+      clusterVersion: this.#version,
       systemMicros: () => clock.wallMicros(),
       steppedMs: () => 0,
       host: () => host,

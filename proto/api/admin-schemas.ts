@@ -102,6 +102,10 @@ export const adminSchemas = {
         type: "array",
         items: { $ref: "#/components/schemas/EmptyNodes" },
       },
+      balancing_held_until: {
+        description: "Present while a cancelled rebalance holds automatic balancing",
+        type: "string",
+      },
       config: { $ref: "#/components/schemas/Settings" },
       tiers: { $ref: "#/components/schemas/Tiers" },
       closed: { description: "True while the cluster is closed to clients", type: "boolean" },
@@ -759,6 +763,10 @@ export const adminSchemas = {
       detail: { description: "Further explanation of the final state", type: "string" },
       started_at: { type: "string" },
       finished_at: { type: "string" },
+      balancing_held_until: {
+        description: "Present while this cancelled rebalance holds automatic balancing",
+        type: "string",
+      },
       steps: {
         description:
           "The moves and transfers of an operation that spans several shards. Its splits are listed as operations with `part_of`",
@@ -776,7 +784,7 @@ export const adminSchemas = {
       action: { type: "string", enum: ["move", "transfer_leader"] },
       from: { type: "string" },
       to: { type: "string" },
-      state: { type: "string", enum: ["waiting", "running", "done", "failed"] },
+      state: { type: "string", enum: ["waiting", "running", "done", "failed", "cancelled"] },
       reason: { type: "string" },
       bytes: { type: "integer" },
       operation: {

@@ -5,7 +5,7 @@ import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import type { Run } from "../../command.ts";
 import { assumptionText, durationText } from "../../output/plan.ts";
-import { follow, waitingText } from "../../output/progress.ts";
+import { follow, holdLines, waitingText } from "../../output/progress.ts";
 import { type Column, show as shown } from "../../output/table.ts";
 import { followPlan, planFields } from "./change.ts";
 import { split } from "./flags.ts";
@@ -57,7 +57,8 @@ const cancel: Action = {
   flags: [],
   run: async (context, id) => {
     const after = await openAdmin(context).cancelOperation(id);
-    return print(context, after, () => `operation ${id} is ${shown(after.state)}\n`);
+    const lines = [`operation ${id} is ${shown(after.state)}`, ...holdLines(after)];
+    return print(context, after, () => `${lines.join("\n")}\n`);
   },
 };
 

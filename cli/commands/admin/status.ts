@@ -6,6 +6,7 @@ import { print, printFields } from "../../api/documents.ts";
 import { json, keyspace } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
+import { holdLines } from "../../output/progress.ts";
 import { bytesText, facts, show } from "../../output/table.ts";
 import { type Archive, archiveText } from "./archives.ts";
 import { fetchAnyStatus } from "./cluster-status.ts";
@@ -38,6 +39,7 @@ export const status: Run = orWithoutQuorum(async (context) => {
       ...conditionFacts(cluster.shard_conditions),
       ["can lose", `${plural(canLose.nodes, "node")}: ${canLose.reason}`],
       ...survivalFacts(cluster),
+      ...holdLines(cluster).map((line): [string, unknown] => ["balancing", line]),
       ["scrub", scrubText(cluster.scrub) + (cluster.config["scrub_interval_ms"] === 0 ? "; turned off" : "")],
       ...archiveFacts(cluster.archives),
       ...tierFacts(cluster.tiers),

@@ -1,7 +1,10 @@
-import type { OperationRow } from "../../state/records.ts";
+import type { ApiType } from "#proto";
+import { operatorCancel, startsHold } from "../../model/balancing-hold.ts";
+import type { Model } from "../../model/model.ts";
+import type { JobRow, OperationRow } from "../../state/records.ts";
 import { type AdminContext, type Respond, submit } from "../request/context.ts";
 import { AdminError, type Parameters } from "../request/parameters.ts";
-import { jobView, operationView } from "../views/views.ts";
+import { holdView, jobView, operationView } from "../views/views.ts";
 
 /** After its freeze has started, a merge can only be cancelled by a rollback. */
 function needsRollback({ kind, steps, at }: OperationRow): boolean {
@@ -21,12 +24,20 @@ export function cancelOperation(context: AdminContext, parameters: Parameters, r
   if (row === undefined) throw new AdminError("not_found", `operation ${id} not found`);
   if (row.state !== "running") throw new AdminError("conflict", `operation ${id} is ${row.state}`);
   if ("rollback" in row) throw new AdminError("conflict", `operation ${id} is being rolled back`);
-  const detail = "cancelled by an operator";
+  // The record would say that the shard is whole.
+  if ("steps" in row && row.steps[row.at]?.kind === "split")
+    throw new AdminError("conflict", `operation ${id} has ordered its split, which can no longer be stopped`);
+  const detail = operatorCancel;
   const end = { state: "cancelled", finishedMicros: context.model.wallMicros, detail } as const;
   const isJob = "tasks" in row;
   const body = isJob
-    ? jobView(context.model, { ...row, ...end })
+    ? cancelledView(context.model, { ...row, ...end })
     : operationView(context.model, needsRollback(row) ? row : { ...row, ...end });
   const command = { name: isJob ? "job.end" : "operation.end", id, state: "cancelled", detail } as const;
   submit(context, { command, status: 200, body, isOperation: false }, respond);
+}
+
+/** The response is built before the cancel is applied, when the model has no hold yet. */
+function cancelledView(model: Model, job: JobRow): ApiType<"Operation"> {
+  return { ...jobView(model, job), ...(startsHold(model, job) && holdView(job)) };
 }

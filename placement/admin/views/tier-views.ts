@@ -2,9 +2,11 @@
  * What the admin API and the metrics report about tiers.
  * @module
  */
+
 import { type ApiType, type NodeId, temperatureOf } from "#proto";
 import { plural } from "#runtime";
 import { tierProgress, tierReason } from "../../checkers/temperatures.ts";
+import { whyNoBalancing } from "../../model/balancing-hold.ts";
 import { cohortsOf } from "../../model/cohorts.ts";
 import { loadOf, loadsByNode } from "../../model/load.ts";
 import { type Cohort, type GroupModel, isVoter, type Load, type Model } from "../../model/model.ts";
@@ -95,7 +97,8 @@ function whyMisplaced(model: Model, shard: GroupModel): string {
   if (shard.health !== "healthy") return "the shard moves after all its replicas are back";
   const moves = planTierMoves(layoutOfShard(model, shard.id), { only: ({ id }) => id === shard.id });
   if (moves.length === 0) return tierObstacle(model, shard);
-  return model.settings.rebalance_enabled
+  const stopped = whyNoBalancing(model);
+  return stopped === undefined
     ? "its moves are waiting for other moves"
-    : "rebalance_enabled is off, so only a requested rebalance moves it";
+    : `${stopped}, so only a requested rebalance moves it`;
 }

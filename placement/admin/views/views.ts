@@ -9,6 +9,7 @@ import {
 import { whyStoreIsNeeded } from "../../checkers/damage.ts";
 import { countedTasks, pendingSplits, remainingWork, taskBlocker } from "../../checkers/jobs.ts";
 import { keyspaceSize } from "../../checkers/size-limits.ts";
+import { balancingHold, holdEndTime } from "../../model/balancing-hold.ts";
 import { countShards } from "../../model/cohorts.ts";
 import { conditionOf, isJoining } from "../../model/conditions.ts";
 import { loadOf } from "../../model/load.ts";
@@ -22,7 +23,7 @@ import { copiedShare, type Estimate, estimateJob, estimateOperation } from "../.
 import { planDecommission } from "../../schedulers/plans.ts";
 import { isRoutine, type PlacementEvent } from "../../state/events.ts";
 import type { JobRow, OperationRow, Task } from "../../state/records.ts";
-import { findKeyspace } from "../../state/state.ts";
+import { findKeyspace, isIrrevocable } from "../../state/state.ts";
 import { tierOfNode, tierOfShard } from "../../state/tiers.ts";
 import { archiveViews } from "./archive-views.ts";
 import { canLose } from "./can-lose.ts";
@@ -77,6 +78,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
     can_lose: canLose(model),
     survival: survivalView(model),
     empty_nodes: emptyNodes(model),
+    ...holdView(balancingHold(model)),
     config: { ...state.settings },
     tiers: tiersView(model),
     archives: archiveViews(model),
@@ -88,6 +90,11 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
     ...(state.standby.rebuildSource === undefined ? {} : { rebuild_source: state.standby.rebuildSource }),
     tokens_version: state.tokensVersion,
   };
+}
+
+/** @param hold - the cancelled rebalance that holds automatic balancing, if any */
+export function holdView(hold: JobRow | undefined): { balancing_held_until?: string } {
+  return hold === undefined ? {} : { balancing_held_until: holdEndTime(hold) };
 }
 
 export function nodeView(
@@ -313,7 +320,28 @@ export function jobView(
     steps_done: done,
     steps_total: total,
     ...endingView(row, blockedBy),
-    ...(options.steps === true ? { steps: row.tasks.flatMap((task) => taskView(model, task) ?? []) } : {}),
+    ...(row.state === "cancelled" && cancelView(model, row)),
+    ...(options.steps === true
+      ? { steps: row.tasks.flatMap((task) => taskView(model, row, task) ?? []) }
+      : {}),
+  };
+}
+
+/** Adds what the steps of a cancelled job do not show: its splits, and its hold of balancing. */
+function cancelView(
+  model: Model,
+  row: JobRow,
+): Pick<ApiType<"Operation">, "detail" | "balancing_held_until"> {
+  const splits = row.tasks.flatMap(({ action, state, shard, operation = 0 }) => {
+    if (action !== "split") return [];
+    if (state === "done") return `shard ${shard} was split`;
+    const running = model.state.operations.get(operation);
+    const continues = running?.state === "running" && isIrrevocable(running);
+    return continues ? `the split of shard ${shard} can no longer be stopped` : [];
+  });
+  return {
+    ...(splits.length > 0 && { detail: [row.detail, ...splits].join("; ") }),
+    ...(balancingHold(model)?.id === row.id && holdView(row)),
   };
 }
 
@@ -354,7 +382,7 @@ function decommissionBlockedOn(model: Model, { node }: JobRow): string | undefin
 }
 
 /** A split has no view, because programs rely on a step being a move or a transfer. */
-function taskView(model: Model, task: Task): ApiType<"Task"> | undefined {
+function taskView(model: Model, job: JobRow, task: Task): ApiType<"Task"> | undefined {
   if (task.action === "split") return undefined;
   return {
     shard: task.shard,
@@ -362,7 +390,7 @@ function taskView(model: Model, task: Task): ApiType<"Task"> | undefined {
     action: task.action,
     from: nameOf(model, task.from),
     to: nameOf(model, task.to),
-    state: task.state,
+    state: job.state === "cancelled" && task.state === "waiting" ? "cancelled" : task.state,
     reason: task.reason,
     bytes: task.bytes,
     ...(task.operation === undefined ? {} : { operation: String(task.operation) }),

@@ -1,6 +1,7 @@
-import { changeSettings, knownSettings } from "#proto";
+import { changeSettings, hasFeature, knownSettings } from "#proto";
 import type { Command, CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
+import { isIrrevocable } from "../state.ts";
 import type { Tables } from "../tables.ts";
 import { changeArchive, recordReport } from "./archives.ts";
 import { recordAudit } from "./audit.ts";
@@ -52,12 +53,16 @@ export function applyCommand(tables: Tables, command: Command, stampMicros: numb
   return { ...applied, events: [...applied.events, ...cancelOperationsOfEndedJobs(tables, stampMicros)] };
 }
 
-/** Cancels the running operations of ended jobs. The checkers clean up after them as after any failure. */
+/**
+ * Cancels the running operations of ended jobs. The checkers clean up after them as after any failure. An
+ * irrevocable one runs to its end, so that its task records what has happened.
+ */
 function cancelOperationsOfEndedJobs(tables: Tables, stampMicros: number): NewEvent[] {
-  const { operations, jobs } = tables.state;
+  const { operations, jobs, cluster } = tables.state;
   return [...operations.values()].flatMap((row) => {
     const orphaned = row.job !== undefined && jobs.get(row.job)?.state !== "running";
     if (row.state !== "running" || !orphaned) return [];
+    if (hasFeature(cluster?.version, "cleanCancels") && isIrrevocable(row)) return [];
     return finish(tables, row, "cancelled", `operation ${row.job} has ended`, stampMicros).events;
   });
 }

@@ -1,5 +1,5 @@
 import { hasMeaning } from "#legacy";
-import type { GroupId, NodeId, SplitChild } from "#proto";
+import { type GroupId, hasFeature, type NodeId, type SplitChild } from "#proto";
 import { invariant } from "#runtime";
 import type { CommandOf, NewJob } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
@@ -132,7 +132,10 @@ export function startTask(tables: Tables, c: CommandOf<"operation.begin">, id: n
   return undefined;
 }
 
-/** Records the result of a task's operation. A failed task is retried until it has used all its attempts. */
+/**
+ * Records the result of a task's operation. A failed task is retried until it has used all its attempts. A
+ * task that the end of its job has interrupted is left like those that never started.
+ */
 export function finishTask(
   tables: Tables,
   { id, job: jobId, steps }: OperationRow,
@@ -143,6 +146,9 @@ export function finishTask(
   const at = job?.tasks.findIndex((task) => task.operation === id && task.state === "running") ?? -1;
   const task = job?.tasks[at];
   if (job === undefined || task === undefined) return;
+  const isInterrupted = state === "cancelled" && job.state !== "running";
+  if (isInterrupted && hasFeature(tables.state.cluster?.version, "cleanCancels"))
+    return putTask(tables, job, at, { ...task, state: "waiting" });
   const again = state === "failed" && task.attempts < taskAttemptsMax;
   const next = state === "done" ? "done" : again ? "waiting" : "failed";
   const hasSplitEnded = task.action === "split" && next !== "waiting";

@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { MachineFixture } from "../../testing/machine-fixture.ts";
 import type { Command } from "../commands.ts";
 import { founderReplica } from "../first-replica.ts";
+import type { Step } from "../records.ts";
 import type { PlacementState } from "../state.ts";
 import { loadState } from "../tables.ts";
 import { tierOfNode } from "../tiers.ts";
@@ -117,6 +118,39 @@ it.each([
   const f = new Fixture(version);
   f.createKeyspace(1, 60_000);
   expect(f.state.keyspaces.get(1)?.history?.createdMicros !== undefined).toBe(isWhole);
+});
+
+describe.each([
+  { version: 11, isClean: false },
+  { version: 12, isClean: true },
+])("R11: the cancel of a job at cluster version $version", ({ version, isClean }) => {
+  function cancelledDuring(step: Step): PlacementState {
+    const f = new Fixture(version);
+    f.createKeyspace(1);
+    const task = { shard: 1, bytes: 0, from: 1, to: 2, reason: "", state: "waiting", attempts: 0 } as const;
+    const tasks = [
+      { ...task, action: "split", ways: 2 },
+      { ...task, action: "move" },
+    ] as const;
+    f.apply({ name: "job.begin", job: { kind: "rebalance", reason: "", shards: [], total: 2, tasks } });
+    f.apply({ name: "operation.begin", kind: "split", group: 1, reason: "", steps: [step], job: 1, task: 0 });
+    f.apply({ name: "job.end", id: 1, state: "cancelled", detail: "" });
+    return f.state;
+  }
+  const statesOf = ({ operations, jobs }: PlacementState) =>
+    [operations.get(2), ...(jobs.get(1)?.tasks ?? [])].map((row) => row?.state);
+  const failed = ["cancelled", "failed", "failed"];
+
+  it(`fails no task: ${isClean}`, () => {
+    const state = cancelledDuring({ kind: "suggest", by: "size", ways: 2 });
+    expect(statesOf(state)).toEqual(isClean ? ["cancelled", "waiting", "waiting"] : failed);
+  });
+
+  it(`lets an ordered split finish: ${isClean}`, () => {
+    const expected = { version: 1, confVersion: 1 };
+    const state = cancelledDuring({ kind: "split", expected, boundaries: [Uint8Array.of(1)], children: [] });
+    expect(statesOf(state)).toEqual(isClean ? ["running", "running", "waiting"] : failed);
+  });
 });
 
 it.each([
