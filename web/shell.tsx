@@ -7,7 +7,7 @@ import { useContext, useEffect, useRef } from "preact/hooks";
 import type { ClusterNode } from "./api/types.ts";
 import icon from "./icon.svg";
 import { errorText, time } from "./logic/format.ts";
-import type { Permissions } from "./logic/permissions.ts";
+import { grantsText, type Permissions } from "./logic/permissions.ts";
 import { hrefOf, type Route } from "./logic/route.ts";
 import { AccessPage } from "./pages/access.tsx";
 import { AuditPage } from "./pages/audit.tsx";
@@ -26,14 +26,22 @@ import { ThemeContext, useRoute } from "./state/browser.ts";
 import { useDashboard } from "./state/dashboard.ts";
 import { useKeptFocus } from "./state/focus.ts";
 import { Badge, Notice } from "./ui/basics.tsx";
+import { GrantLinks } from "./ui/grants.tsx";
 
 interface Page {
   readonly name: string;
   readonly title: string;
   readonly View: ComponentType<Route>;
   /** The permission without which it is not offered. Default: `seesCluster`. */
-  readonly needs?: keyof Permissions | "nothing";
+  readonly needs?: keyof typeof neededGrants;
 }
+
+const neededGrants = {
+  nothing: "no role",
+  readsKeys: "the role read",
+  seesCluster: "the role read on all keyspaces",
+  changesCluster: "the role admin on all keyspaces",
+} satisfies Partial<Record<keyof Permissions | "nothing", string>>;
 
 const accessPage: Page = { name: "access", title: "Access", View: AccessPage, needs: "nothing" };
 const pages: readonly Page[] = [
@@ -68,7 +76,10 @@ export function Shell({
   const main = useRef<HTMLElement>(null);
   useKeptFocus(main);
   const offered = pages.filter(({ needs = "seesCluster" }) => needs === "nothing" || may[needs]);
-  const page = offered.find(({ name }) => name === route.page) ?? offered[0] ?? accessPage;
+  // The bare address opens the first page that the token may see.
+  const isBare = route.page === "" && location.hash === "";
+  const wanted = isBare ? undefined : pages.find(({ name }) => name === route.page);
+  const page = wanted ?? offered[0] ?? accessPage;
   const isOffline = connectionError !== undefined;
   const { tone, label } = isOffline
     ? ({ tone: "neutral", label: "Offline" } as const)
@@ -148,10 +159,20 @@ export function Shell({
         )}
         <UndoNotice />
         <div class="page">
-          <page.View {...route} />
+          {offered.includes(page) ? <page.View {...route} /> : <Forbidden page={page} />}
         </div>
       </main>
     </>
+  );
+}
+
+function Forbidden({ page: { title, needs = "seesCluster" } }: { readonly page: Page }) {
+  const { access } = useDashboard();
+  return (
+    <Notice tone="warning" action={<GrantLinks />}>
+      <strong>Your token may not open the page {title}.</strong> That needs {neededGrants[needs]}, and it has
+      only: {grantsText(access)}
+    </Notice>
   );
 }
 

@@ -510,7 +510,7 @@ it("a token for a prefix gets only its keys", async () => {
   expect(await page.getByText(markup).count()).toBe(0);
   await prefixField().fill("t/");
   await button("History").click();
-  await see("Your token may not read all keys with this prefix.");
+  await see("Your token may not read all keys with the prefix t/ in default.");
   expect(await button("Preview undo").count()).toBe(0);
   await page.getByRole("link", { name: "write default: app/…" }).click();
   await see("app/", region("Selection"));

@@ -48,12 +48,14 @@ export function covers(access: Granted, role: Grant["role"], { keyspace, prefix,
 }
 
 /**
- * The wanted keys if the token may list them, and otherwise those of a grant, in that keyspace if possible.
+ * The wanted keys if the token may list them, and otherwise those of a grant: if possible one with the wanted
+ * key, or else one in that keyspace.
  */
 export function listableScope(access: Granted, wanted: Scope): Scope {
   if (covers(access, "read", { keyspace: wanted.keyspace, prefix: wanted.prefix })) return wanted;
   const grants = grantsOf(access, "read");
-  const grant = grants.find(({ keyspace }) => keyspace === wanted.keyspace) ?? grants[0];
+  const near = grants.filter(({ keyspace }) => keyspace === wanted.keyspace);
+  const grant = near.find(({ prefix = "" }) => wanted.key?.startsWith(prefix)) ?? near[0] ?? grants[0];
   return { ...wanted, keyspace: grant?.keyspace ?? wanted.keyspace, prefix: grant?.prefix ?? "" };
 }
 
@@ -61,4 +63,9 @@ export function listableScope(access: Granted, wanted: Scope): Scope {
 export function grantText({ role, keyspace, prefix }: Grant): string {
   if (keyspace === undefined) return isRestrictable(role) ? `${role} everywhere` : role;
   return `${role} ${keyspace}${prefix === undefined ? "" : `: ${visible(prefix)}…`}`;
+}
+
+/** All that the token may do, for the explanation of what it may not. */
+export function grantsText({ grants }: Granted): string {
+  return grants.map(grantText).join("; ");
 }

@@ -1,5 +1,5 @@
 import type { NodeShare, Operation, Plan, Status, Step, Tone } from "../api/types.ts";
-import { capital, duration, plural, words } from "./format.ts";
+import { capital, duration, plural, time, words } from "./format.ts";
 
 export const planKinds = ["rebalance", "drain", "decommission"] as const;
 export type PlanKind = (typeof planKinds)[number];
@@ -129,6 +129,11 @@ export function nextStepOf(
   return margin > 0
     ? { tone: "good", text: `You can stop ${name} now. Return it to service afterwards.` }
     : { tone: "warning", text: `Stopping ${name} now may cause an outage: ${reason}.` };
+}
+
+/** Says for how long a cancelled rebalance holds automatic balancing. */
+export function holdText(until: string): string {
+  return `Automatic balancing is held until ${time(until)}, so that it does not repeat the cancelled moves. A new rebalance resumes it, and Pause keeps it off.`;
 }
 
 export const stateTones: Readonly<Record<Operation["state"] | "waiting", Tone>> = {

@@ -1,5 +1,5 @@
 /**
- * When the page Queues counts a queue, and how it shows a payload.
+ * When the page Queues counts a queue and loads its jobs, and how it shows a payload.
  * @module
  */
 import type { QueueCounts } from "#client";
@@ -9,6 +9,10 @@ import { visible } from "./keys.ts";
 
 /** A count reads every key of the queue, so an open page counts at most this many jobs of one a second. */
 const jobsPerSecond = 2_000;
+/** The pause between two loads of a small queue or list. */
+export const pauseMs = 5_000;
+/** An open list of jobs loads at most this much of their payloads a second. */
+const payloadBytesPerSecond = 100_000;
 const payloadCharsMax = 160;
 
 export interface CountedQueue extends QueueCounts {
@@ -40,6 +44,12 @@ export async function countQueues(
 
 function dueMs({ atMs, waiting, delayed, active, failed }: CountedQueue): number {
   return atMs + (1_000 * (waiting + delayed + active + failed)) / jobsPerSecond;
+}
+
+/** The pause before these jobs are loaded again. */
+export function pauseMsAfter(jobs: readonly { readonly value: Uint8Array }[]): number {
+  const loadedBytes = jobs.reduce((sum, { value }) => sum + value.length, 0);
+  return Math.max(pauseMs, (1_000 * loadedBytes) / payloadBytesPerSecond);
 }
 
 /** Like `visible`, but keeps the line breaks of a message and the backslashes of JSON. */

@@ -16,11 +16,12 @@ export const pausesMs: readonly number[] = [250, 500, 1_000, 2_000, 4_000, 8_000
 
 export const skipReasons: Readonly<Partial<Record<Result, string>>> = {
   partial: "It changed during the undo, and other keys of its transaction were reverted.",
-  changed: "A later change is not selected, and stays.",
+  changed:
+    "A later change is not selected, and stays. Select it too, or combine the earlier value with the present one.",
   outside: "Its transaction also wrote other keys. Select a prefix that covers them.",
-  linked: "It shares a transaction with a skipped key.",
-  expired: "The TTL of its earlier value has ended.",
-  lease: "The lease of its earlier value has ended, or is full.",
+  linked: "It shares a transaction with a skipped key. Resolve that key, and repeat the undo.",
+  expired: "The TTL of its earlier value has ended. Write it again if it is still needed.",
+  lease: "The lease of its earlier value has ended, or is full. Write it again if it is still needed.",
   index:
     "An undo builds and drops no index. If one is younger than the earlier record, drop it, repeat the undo, and build it again.",
   duplicate:

@@ -7,28 +7,47 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { parseRoute, type Route } from "../logic/route.ts";
 import { mayNavigate } from "./unsaved.ts";
 
-/** The route does not change if the user declines to lose something unsaved. */
+/**
+ * The route does not change if the user declines to lose something unsaved. The browser has already moved
+ * to another entry of its history, so each entry stores its position, from which the way back follows.
+ */
 export function useRoute(): Route {
   const [route, setRoute] = useState(() => parseRoute(location.hash));
   useLayoutEffect(() => {
-    let shown = location.hash;
+    let shown = presentEntry(0);
+    let declinedHash: string | undefined;
     const onChange = (): void => {
-      if (location.hash === shown) return;
-      if (mayNavigate(parseRoute(shown), parseRoute(location.hash))) shown = location.hash;
-      else history.replaceState(null, "", shown || "#");
+      if (location.hash === declinedHash) return;
+      declinedHash = undefined;
+      const isSame = location.hash === shown.hash;
+      const entry = presentEntry(isSame ? shown.position : shown.position + 1);
+      if (isSame || mayNavigate(parseRoute(shown.hash), parseRoute(entry.hash))) shown = entry;
+      else {
+        declinedHash = entry.hash;
+        history.go(shown.position - entry.position);
+      }
       // A declined change renders too, which resets the control that has requested it.
-      setRoute(parseRoute(shown));
+      setRoute(parseRoute(shown.hash));
     };
-    addEventListener("hashchange", onChange);
-    return () => removeEventListener("hashchange", onChange);
+    // Unlike `hashchange`, this also reports a move between two entries of one route.
+    addEventListener("popstate", onChange);
+    return () => removeEventListener("popstate", onChange);
   }, []);
   return route;
 }
 
+/** @param newPosition - stored if the entry has no position yet */
+function presentEntry(newPosition: number): { readonly hash: string; readonly position: number } {
+  const stored: unknown = history.state;
+  if (typeof stored === "number") return { hash: location.hash, position: stored };
+  history.replaceState(newPosition, "");
+  return { hash: location.hash, position: newPosition };
+}
+
 export function navigate(href: string): void {
   location.hash = href;
-  // The browser's own event comes later, and input meanwhile would act on the previous route.
-  dispatchEvent(new Event("hashchange"));
+  // The browser's own event may come later, and input meanwhile would act on the previous route.
+  dispatchEvent(new Event("popstate"));
 }
 
 /** Saves a value as a file. The type is fixed, so that the browser never renders a value. */

@@ -76,7 +76,8 @@ function optionsOf(
   return {
     width,
     height,
-    padding: [8, 14, 0, 0],
+    // The last label of the time axis can be centred on the right edge.
+    padding: [8, 20, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false } },
     hooks: { setCursor: [(plot) => onPoint(plot.cursor.idx ?? undefined)] },

@@ -1,5 +1,7 @@
 import type { Grant } from "../api/types.ts";
-import { grantText } from "../logic/permissions.ts";
+import { grantsOf, grantText } from "../logic/permissions.ts";
+import { hrefOf } from "../logic/route.ts";
+import { useDashboard } from "../state/dashboard.ts";
 
 export function Grants({ grants }: { readonly grants: readonly Grant[] }) {
   return (
@@ -10,5 +12,21 @@ export function Grants({ grants }: { readonly grants: readonly Grant[] }) {
         </span>
       ))}
     </span>
+  );
+}
+
+/** A link to the keys of each grant of the user's token. */
+export function GrantLinks({ view }: { readonly view?: string | undefined }) {
+  return (
+    <>
+      {grantsOf(useDashboard().access, "read").map((grant) => (
+        <a
+          key={grantText(grant)}
+          href={hrefOf("data", { keyspace: grant.keyspace, prefix: grant.prefix, view })}
+        >
+          {grantText(grant)}
+        </a>
+      ))}
+    </>
   );
 }

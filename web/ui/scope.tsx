@@ -7,7 +7,7 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { grantsOf } from "../logic/permissions.ts";
 import { navigate } from "../state/browser.ts";
 import { useDashboard } from "../state/dashboard.ts";
-import { usePoll } from "../state/use-poll.ts";
+import { useKeyspaces } from "../state/use-keyspaces.ts";
 import { Select, submitting } from "./basics.tsx";
 
 /** Offers the cluster's keyspaces or, to a restricted token, those of its grants. */
@@ -18,9 +18,9 @@ export function KeyspaceSelect({
   readonly keyspace: string;
   readonly onChange: (keyspace: string) => void;
 }) {
-  const { api, access, may } = useDashboard();
+  const { access } = useDashboard();
   const granted = grantsOf(access, "read").flatMap((grant) => grant.keyspace ?? []);
-  const keyspaces = usePoll(may.seesCluster ? "keyspaces" : undefined, () => api.poll.listKeyspaces());
+  const keyspaces = useKeyspaces();
   const names = new Set([...(keyspaces.data ?? []).map(({ name }) => name), ...granted, keyspace]);
   const options = [...names].map((name) => [name, name] as const);
   return <Select label="Keyspace" value={keyspace} options={options} onChange={onChange} />;

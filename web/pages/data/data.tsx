@@ -1,13 +1,14 @@
 import { useMemo, useState } from "preact/hooks";
 import type { Kvorum } from "#client";
 import type { Scope } from "../../api/types.ts";
-import { groupingOf } from "../../logic/keys.ts";
-import { covers, grantsOf, grantText, listableScope } from "../../logic/permissions.ts";
+import { groupingOf, visible } from "../../logic/keys.ts";
+import { covers, grantsText, listableScope } from "../../logic/permissions.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
 import { filtersIn, historyHref } from "../../logic/selection.ts";
 import { navigate } from "../../state/browser.ts";
 import { DashboardContext, useDashboard } from "../../state/dashboard.ts";
 import { Empty, Notice, PageHead, Segments } from "../../ui/basics.tsx";
+import { GrantLinks } from "../../ui/grants.tsx";
 import { KeyspaceSelect, PrefixForm, Scoped, usePrefixField } from "../../ui/scope.tsx";
 import { HistoryView } from "../history/history.tsx";
 import { Versions } from "../history/versions.tsx";
@@ -21,8 +22,10 @@ export function DataPage({ parameters }: Route) {
   const dashboard = useDashboard();
   const { keyspace = "default", prefix = "", key } = parameters;
   const wanted = { keyspace, prefix, key };
-  // A prefix that the user has chosen is never replaced by another.
-  const scope = prefix === "" ? listableScope(dashboard.access, wanted) : wanted;
+  const granted = listableScope(dashboard.access, wanted);
+  // A keyspace or a prefix that the user has chosen is never replaced by another.
+  const isChosen = prefix !== "" || (parameters["keyspace"] ?? granted.keyspace) !== granted.keyspace;
+  const scope = isChosen ? wanted : granted;
   const may = { ...dashboard.may, writesKeys: covers(dashboard.access, "write", scope) };
   return (
     <DashboardContext.Provider value={{ ...dashboard, may }}>
@@ -43,6 +46,7 @@ function Data({ scope, parameters }: Pick<Route, "parameters"> & { readonly scop
   );
   const shown = { keyspace, prefix: field.text };
   const key = field.isAhead ? undefined : scope.key;
+  const isReadable = covers(access, "read", { keyspace, prefix }) && covers(access, "read", scope);
   return (
     <>
       <PageHead title="Data">
@@ -68,9 +72,15 @@ function Data({ scope, parameters }: Pick<Route, "parameters"> & { readonly scop
           </a>
         )}
       </PageHead>
+      {isReadable && access.grants.some((grant) => grant.keyspace !== undefined) && (
+        <nav class="controls" aria-label="Grants">
+          <span class="note">Your token has:</span>
+          <GrantLinks view={view} />
+        </nav>
+      )}
       <Scoped field={field}>
-        {!covers(access, "read", { keyspace, prefix }) ? (
-          <Forbidden view={view} />
+        {!isReadable ? (
+          <Forbidden scope={scope} view={view} />
         ) : view === "history" ? (
           <HistoryView scope={scope} filters={filters} />
         ) : (
@@ -87,15 +97,19 @@ function Data({ scope, parameters }: Pick<Route, "parameters"> & { readonly scop
   );
 }
 
-function Forbidden({ view }: { readonly view: string | undefined }) {
-  const links = grantsOf(useDashboard().access, "read").map((grant) => (
-    <a key={grantText(grant)} href={hrefOf("data", { keyspace: grant.keyspace, prefix: grant.prefix, view })}>
-      {grantText(grant)}
-    </a>
-  ));
+function Forbidden({ scope, view }: { readonly scope: Scope; readonly view: string | undefined }) {
+  const { keyspace, prefix, key } = scope;
+  const { access } = useDashboard();
+  const isKeyForbidden = key !== undefined && !covers(access, "read", scope);
+  const keys = isKeyForbidden
+    ? `the key ${visible(key)}`
+    : `all keys${prefix === "" ? "" : ` with the prefix ${visible(prefix)}`}`;
   return (
-    <Notice tone="warning" action={links}>
-      <strong>Your token may not read all keys with this prefix.</strong> Choose one of its grants.
+    <Notice tone="warning" action={<GrantLinks view={view} />}>
+      <strong>
+        Your token may not read {keys} in {visible(keyspace)}.
+      </strong>{" "}
+      Choose one of its grants.
     </Notice>
   );
 }
@@ -107,12 +121,13 @@ interface BrowserProps extends Pick<Route, "parameters"> {
 }
 
 function Browser({ kv, keyspace, prefix, parameters }: BrowserProps) {
-  const { may } = useDashboard();
+  const { access, may } = useDashboard();
   const follow = useFollow(kv, prefix);
   const [reloads, setReloads] = useState(0);
   const reload = (): void => setReloads(reloads + 1);
   const version = reloads + follow.batches;
   const { key, group } = parameters;
+  const isNew = parameters["new"] !== undefined;
   const linkTo = (to: ListTarget): string => hrefOf("data", { keyspace, prefix, group, ...to });
   const onWritten = (shown: string | undefined): void => {
     reload();
@@ -132,8 +147,13 @@ function Browser({ kv, keyspace, prefix, parameters }: BrowserProps) {
         follow={follow}
       />
       <div class="stack">
-        {may.writesKeys && parameters["new"] !== undefined ? (
+        {isNew && may.writesKeys ? (
           <NewKeyPanel kv={kv} prefix={prefix} onWritten={onWritten} />
+        ) : isNew ? (
+          <Notice tone="warning">
+            <strong>Your token may not create keys with this prefix.</strong> It has only:{" "}
+            {grantsText(access)}
+          </Notice>
         ) : key === undefined ? (
           <div class="card minor">
             <Empty>Select a key to see its value and its versions. History also lists deleted keys.</Empty>

@@ -3,6 +3,7 @@ import { bytes as asBytes, type Entry, type Kvorum } from "#client";
 import { bytes, modifiedText, time } from "../../logic/format.ts";
 import { keepsNoHistory } from "../../logic/history-errors.ts";
 import { visible } from "../../logic/keys.ts";
+import { grantsText } from "../../logic/permissions.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { type Format, formatsOf, shownBytesMax } from "../../logic/values.ts";
 import { download } from "../../state/browser.ts";
@@ -104,7 +105,7 @@ interface ValueProps extends PanelProps {
 }
 
 function Value({ kv, keyspace, entry, wasEdited, onEdit, reload, onWritten }: ValueProps) {
-  const { may } = useDashboard();
+  const { access, may } = useDashboard();
   const { key, value, revision, contentType, expires, lease } = entry;
   const formats = formatsOf(value, contentType);
   const [chosen, setFormat] = useState<Format | undefined>(undefined);
@@ -152,6 +153,9 @@ function Value({ kv, keyspace, entry, wasEdited, onEdit, reload, onWritten }: Va
           <span class="note">
             Only the first {bytes(shownBytesMax)} are shown, so it cannot be edited here.
           </span>
+        )}
+        {!may.writesKeys && (
+          <span class="note">Your token may not change this key. It has only: {grantsText(access)}</span>
         )}
         <div class="controls">
           <button type="button" onClick={() => download(key, value)}>

@@ -70,7 +70,7 @@ function LeaseKeys({ id, onRevoked }: { readonly id: string; readonly onRevoked:
   const { api, may } = useDashboard();
   const lease = usePoll(id, () => api.lease(id), pauseMs);
   const revocation = useAction();
-  const controls = may.revokesLeases && lease.data !== undefined && (
+  const revoke = lease.data !== undefined && (
     <ConfirmButton
       label="Revoke…"
       class="danger"
@@ -82,6 +82,11 @@ function LeaseKeys({ id, onRevoked }: { readonly id: string; readonly onRevoked:
       This permanently deletes the attached keys, now {plural(lease.data.keys.length, "key")}. The holder
       loses the lease.
     </ConfirmButton>
+  );
+  const controls = may.revokesLeases ? (
+    revoke
+  ) : (
+    <span class="note">A revocation needs write access to all keyspaces.</span>
   );
   return (
     <Card takesFocus title="Attached keys" note={<span class="mono">{visible(id)}</span>} controls={controls}>

@@ -1,6 +1,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { Scope, Version } from "../../api/types.ts";
 import { visible } from "../../logic/keys.ts";
+import { grantsText } from "../../logic/permissions.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { type Filters, filtersAround, historyHref, selectionOf, whyNoUndo } from "../../logic/selection.ts";
 import { navigate } from "../../state/browser.ts";
@@ -23,7 +24,7 @@ interface HistoryProps {
 
 /** One form selects both the changes that are listed and those that an undo reverts. */
 export function HistoryView({ scope, filters }: HistoryProps) {
-  const { api, may, cluster, undo } = useDashboard();
+  const { api, access, may, cluster, undo } = useDashboard();
   const preview = useUndo(api);
   const [draft, setDraft] = useState(filters);
   const [reloads, setReloads] = useState(0);
@@ -50,7 +51,7 @@ export function HistoryView({ scope, filters }: HistoryProps) {
     preview.start({ selection: selectionOf(scope, draft, api.nowMs()) }, drafted);
   };
   const obstacle = !may.writesKeys
-    ? "An undo and its preview need a token that may write."
+    ? `An undo and its preview need write access to these keys. Your token has only: ${grantsText(access)}`
     : cluster.data?.status?.cluster.standby === true
       ? "A standby accepts no undo. Run it on the primary."
       : whyNoUndo(draft);

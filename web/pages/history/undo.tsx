@@ -92,7 +92,8 @@ export function Run({ href }: { readonly href: string }) {
   const { job, stop, resume, discard } = useDashboard().undo;
   if (job?.run === undefined || job.href !== href) return null;
   const { selection, run, tally, state } = job;
-  const { keys } = totalsOf(tally);
+  const { keys, skipped } = totalsOf(tally);
+  const hasSkipped = state === "done" && skipped > 0;
   const writes = revertedBy(tally);
   const isInDoubt = tally.hasLostResponse === true && state !== "done";
   const canResume =
@@ -104,7 +105,13 @@ export function Run({ href }: { readonly href: string }) {
       title="Undo"
       takesFocus={state === "running"}
       note={<code>{run.action}</code>}
-      controls={<Badge tone={stateTones[state]}>{state}</Badge>}
+      controls={
+        hasSkipped ? (
+          <Badge tone="warning">keys skipped</Badge>
+        ) : (
+          <Badge tone={stateTones[state]}>{state}</Badge>
+        )
+      }
     >
       <Selected selection={selection} />
       {state !== "done" && (
@@ -139,6 +146,7 @@ export function Run({ href }: { readonly href: string }) {
           {state === "done"
             ? `Reverted ${plural(writes, "key")}.`
             : `${count(keys)} of ${plural(run.keys, "key")} checked.`}
+          {hasSkipped && ` Skipped ${plural(skipped, "key")}.`}
           {state === "running" && " Keep this tab open."}
         </span>
         <div class="controls">
@@ -208,6 +216,7 @@ function Results({ job: { selection, run, tally, state } }: { readonly job: Undo
   const skippedColumns: Column<UndoneKey>[] = [
     keyColumn(listed("Skipped keys", tally.skipped.length, totals.skipped)),
     { title: "Reason", cell: ({ result }) => <Badge tone="warning">{result}</Badge> },
+    { title: "Value not restored", class: "clipped mono", cell: earlierValueOf },
   ];
   const sampleColumns: Column<UndoneKey>[] = [
     keyColumn(listed("Samples", tally.samples.length, totals.keys - totals.skipped)),
@@ -219,7 +228,7 @@ function Results({ job: { selection, run, tally, state } }: { readonly job: Undo
         </Badge>
       ),
     },
-    { title: "Value", class: "clipped mono minor", cell: sampleOf },
+    { title: "Value", class: "clipped mono minor", cell: earlierValueOf },
   ];
   const hasLists = state !== "running";
   return (
@@ -257,8 +266,9 @@ function Results({ job: { selection, run, tally, state } }: { readonly job: Undo
   );
 }
 
-function sampleOf({ result, value }: UndoneKey): string {
-  if (value === undefined) return result === "restored" ? "(too long to show)" : "";
+function earlierValueOf({ result, value, at, absent }: UndoneKey): string {
+  if (absent === true) return "(absent)";
+  if (value === undefined) return result === "restored" || at !== undefined ? "(too long to show)" : "";
   const content = fromJson(value);
   const text = utf8Of(content);
   return text === undefined ? `(${bytes(content.length)} of binary data)` : visible(text);

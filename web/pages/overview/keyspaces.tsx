@@ -1,10 +1,8 @@
-import type { Keyspace, Status } from "../../api/types.ts";
+import type { Keyspace } from "../../api/types.ts";
 import { bytes, count, duration } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
-import { useDashboard } from "../../state/dashboard.ts";
-import { pauseMsFor } from "../../state/use-cluster.ts";
-import { usePoll } from "../../state/use-poll.ts";
+import { useKeyspaces } from "../../state/use-keyspaces.ts";
 import { Card, Notice } from "../../ui/basics.tsx";
 import { type Column, LoadedTable } from "../../ui/table.tsx";
 
@@ -31,9 +29,8 @@ function windowText(keyspace: Keyspace): string {
   return `${duration(windowMs)} of ${duration(keepMs)}${fits}`;
 }
 
-export function Keyspaces({ status }: { readonly status: Status }) {
-  const { api } = useDashboard();
-  const keyspaces = usePoll("keyspaces", () => api.poll.listKeyspaces(), pauseMsFor(status, 4));
+export function Keyspaces() {
+  const keyspaces = useKeyspaces();
   return (
     <>
       {keyspaces.data?.map(

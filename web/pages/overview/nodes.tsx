@@ -94,8 +94,7 @@ export function NodeTable({
     { title: "Disk free", class: "number", cell: (node) => bytes(node.disk_free_bytes) },
     { title: "Sync p99", class: "number minor", cell: (node) => duration(node.fsync_p99_ms) },
     { title: "Tier", cell: ({ tier = "warm" }) => tier },
-    { title: "Version", cell: ({ version }) => version },
-    { title: "Commit", class: "muted minor", cell: ({ commit }) => commit ?? "" },
+    { title: "Version", cell: ({ version, commit }) => <span title={commit}>{version}</span> },
     { title: "Uptime", class: "number minor", cell: (node) => duration(uptimeMs(node, atMs)) },
     {
       title: "Address and labels",
@@ -106,13 +105,15 @@ export function NodeTable({
   ];
   return (
     <Card title="Nodes">
-      <Table
-        columns={columns}
-        rows={nodes}
-        keyOf={({ id }) => id}
-        empty="No node has joined."
-        pageRows={24}
-      />
+      <div class="nodes">
+        <Table
+          columns={columns}
+          rows={nodes}
+          keyOf={({ id }) => id}
+          empty="No node has joined."
+          pageRows={24}
+        />
+      </div>
     </Card>
   );
 }

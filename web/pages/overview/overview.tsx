@@ -69,7 +69,7 @@ function Overview({
       <Charts specs={requestSpecs} activity={activity} />
       {missing.length > 0 && <p class="note">The charts get no new samples from {names(missing)}.</p>}
       {current !== undefined && <NodeTable status={current} activity={activity.data} />}
-      {current !== undefined && <Keyspaces status={current} />}
+      {current !== undefined && <Keyspaces />}
       {current !== undefined && <Archives cluster={current.cluster} />}
       {current !== undefined && <Tiers cluster={current.cluster} />}
       {status !== undefined && (

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Plan, Status } from "../../api/types.ts";
-import { type PlanKind, planKinds } from "../../logic/plans.ts";
+import { holdText, type PlanKind, planKinds } from "../../logic/plans.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
 import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
@@ -79,19 +79,21 @@ function Balancing({ status }: { readonly status: Status }) {
   const { api, cluster, may } = useDashboard();
   const change = useAction();
   const isOn = status.cluster.config["rebalance_enabled"] === true;
+  const heldUntil = status.cluster.balancing_held_until;
+  const [state, note] = !isOn
+    ? ["paused", "Only plans balance the nodes. Lost replicas are still rebuilt."]
+    : heldUntil !== undefined
+      ? ["held", holdText(heldUntil)]
+      : ["on", "Placement balances the nodes by itself, which can outdate a plan while you read it."];
   const toggle = (): void =>
     change.run(() => api.kv.admin.changeSettings({ rebalance_enabled: !isOn }).then(cluster.refresh));
   return (
     <Card
       title="Automatic balancing"
-      controls={<Badge tone={isOn ? "good" : "warning"}>{isOn ? "on" : "paused"}</Badge>}
+      controls={<Badge tone={state === "on" ? "good" : "warning"}>{state}</Badge>}
     >
       <div class="body">
-        <p class="note">
-          {isOn
-            ? "Placement balances the nodes by itself, which can outdate a plan while you read it."
-            : "Only plans balance the nodes. Lost replicas are still rebuilt."}
-        </p>
+        <p class="note">{note}</p>
         <Failure error={change.error} />
         {may.changesCluster && (
           <ConfirmButton

@@ -1,7 +1,15 @@
 import { useEffect } from "preact/hooks";
 import type { NodeShare, Operation, Plan, Status, Task } from "../../api/types.ts";
 import { bytes, capital, count, duration, percent, time } from "../../logic/format.ts";
-import { etaText, nextStepOf, stateTones, titleOf, totalsOf, withOwnAdvice } from "../../logic/plans.ts";
+import {
+  etaText,
+  holdText,
+  nextStepOf,
+  stateTones,
+  titleOf,
+  totalsOf,
+  withOwnAdvice,
+} from "../../logic/plans.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { usePoll } from "../../state/use-poll.ts";
@@ -12,7 +20,7 @@ import { Steps } from "./steps.tsx";
 
 /** With more steps than this, the bar has one part per state instead of one per step. */
 const segmentsMax = 80;
-const barOrder: readonly Task["state"][] = ["done", "failed", "running", "waiting"];
+const barOrder: readonly Task["state"][] = ["done", "failed", "running", "cancelled", "waiting"];
 
 interface ProgressProps {
   readonly id: string;
@@ -26,8 +34,7 @@ export function Progress({ id, status, applied }: ProgressProps) {
     id,
     () => api.poll.getOperation(id),
     // Each response lists all steps.
-    (last) =>
-      last === undefined || last.state === "running" ? 1_000 + 3 * (last?.steps?.length ?? 0) : undefined,
+    (last) => (last === undefined || mayChange(last) ? 1_000 + 3 * (last?.steps?.length ?? 0) : undefined),
   );
   const isOver = polled.data !== undefined && polled.data.state !== "running";
   // The rest of the page must not lag behind the end of the operation.
@@ -57,6 +64,11 @@ export function Progress({ id, status, applied }: ProgressProps) {
   );
 }
 
+/** A step or a split that a cancel could not stop ends later, and so does the hold of balancing. */
+function mayChange({ state, steps = [], balancing_held_until: heldUntil }: Operation): boolean {
+  return state === "running" || heldUntil !== undefined || steps.some((step) => step.state === "running");
+}
+
 function remainingOf(target: readonly NodeShare[], { nodes }: Status): NodeShare[] {
   return target.map((share) => {
     const { replicas = 0, leaders = 0 } = nodes.find(({ name }) => name === share.node) ?? {};
@@ -79,6 +91,7 @@ function Summary({ operation, status, refresh }: SummaryProps) {
   const cancel = useAction();
   const {
     id,
+    kind,
     node,
     state,
     steps = [],
@@ -86,6 +99,7 @@ function Summary({ operation, status, refresh }: SummaryProps) {
     blocked_by: blockedBy,
     started_at: startedAt,
     finished_at: finishedAt,
+    balancing_held_until: heldUntil,
   } = operation;
   const next = nextStepOf(operation, status);
   const isRunning = state === "running";
@@ -99,7 +113,7 @@ function Summary({ operation, status, refresh }: SummaryProps) {
       await api.kv.admin.cancelOperation(id, {}, once);
       refresh();
     });
-  const controls = may.changesCluster && isRunning && (
+  const cancelButton = (
     <ConfirmButton
       label="Cancel…"
       class="danger"
@@ -110,8 +124,12 @@ function Summary({ operation, status, refresh }: SummaryProps) {
     >
       It stops at a safe point. Finished steps are not undone.
       {node !== undefined && ` ${node} returns to service.`}
+      {kind === "rebalance" && " Automatic balancing is then held for 10 minutes."}
     </ConfirmButton>
   );
+  const controls =
+    isRunning &&
+    (may.changesCluster ? cancelButton : <span class="note">A cancel needs an admin token.</span>);
   return (
     <Card
       title={titleOf(operation)}
@@ -131,6 +149,7 @@ function Summary({ operation, status, refresh }: SummaryProps) {
       />
       {blockedBy !== undefined && <Notice tone="info">Waiting: {blockedBy}.</Notice>}
       {detail !== undefined && <Notice tone={stateTones[state]}>{capital(detail)}.</Notice>}
+      {heldUntil !== undefined && <Notice tone="info">{holdText(heldUntil)}</Notice>}
       {next !== undefined && <Notice tone={next.tone}>{next.text}</Notice>}
       <Failure error={cancel.error} />
     </Card>

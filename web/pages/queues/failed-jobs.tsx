@@ -2,12 +2,12 @@ import { useState } from "preact/hooks";
 import { directoryPrefix, type ListedJob, type QueueDirectory } from "#client/internal";
 import { count, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
-import { covers } from "../../logic/permissions.ts";
-import { payloadText } from "../../logic/queues.ts";
+import { covers, grantsText } from "../../logic/permissions.ts";
+import { pauseMsAfter, payloadText } from "../../logic/queues.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
-import { usePoll, useRefresh } from "../../state/use-poll.ts";
+import { usePoll } from "../../state/use-poll.ts";
 import { Card, Failure, Notice } from "../../ui/basics.tsx";
 import { type Column, PagedTable, useCursors } from "../../ui/table.tsx";
 import { JobError } from "./job-error.tsx";
@@ -19,8 +19,6 @@ interface FailedJobsProps {
   readonly keyspace: string;
   readonly prefix: string;
   readonly name: string;
-  /** The list is not polled, because it has the payloads. It is loaded again when this changes. */
-  readonly version: number;
   readonly onRetried: () => void;
 }
 
@@ -45,11 +43,14 @@ function columnsOf(keyspace: string, prefix: string): Column<ListedJob>[] {
   ];
 }
 
-export function FailedJobs({ directory, keyspace, prefix, name, version, onRetried }: FailedJobsProps) {
+export function FailedJobs({ directory, keyspace, prefix, name, onRetried }: FailedJobsProps) {
   const { access } = useDashboard();
   const { cursor, pager } = useCursors();
-  const page = usePoll(`page ${cursor}`, () => directory.failed(name, pageJobs, cursor));
-  useRefresh(page, version);
+  const page = usePoll(
+    `page ${cursor}`,
+    () => directory.failed(name, pageJobs, cursor),
+    (last) => pauseMsAfter(last?.items ?? []),
+  );
   const action = useAction();
   const [result, setResult] = useState<string>();
   const retry = async (id: string): Promise<void> => {
@@ -73,7 +74,8 @@ export function FailedJobs({ directory, keyspace, prefix, name, version, onRetri
   const controls = [
     !mayRetry && (
       <span key="note" class="note">
-        Your token may not retry them.
+        Your token may not retry them. That needs write access to{" "}
+        <code>{visible(directoryPrefix(prefix))}</code>, and it has only: {grantsText(access)}
       </span>
     ),
     <button key="reload" type="button" onClick={page.refresh}>

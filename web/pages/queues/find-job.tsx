@@ -2,9 +2,9 @@ import { useState } from "preact/hooks";
 import type { FoundJob, QueueDirectory } from "#client/internal";
 import { time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
-import { payloadText } from "../../logic/queues.ts";
-import { useAction } from "../../state/use-action.ts";
-import { Card, Failure, submitting } from "../../ui/basics.tsx";
+import { pauseMsAfter, payloadText } from "../../logic/queues.ts";
+import { usePoll, useRefresh } from "../../state/use-poll.ts";
+import { Card, Loaded, submitting } from "../../ui/basics.tsx";
 import { type Column, Table } from "../../ui/table.tsx";
 import { JobError } from "./job-error.tsx";
 
@@ -30,45 +30,61 @@ const columns: readonly Column<FoundJob>[] = [
   },
 ];
 
-/** Finds a job by its id. A search may read the keys of the whole backlog, so it runs only on request. */
-export function FindJob({ directory, name }: { readonly directory: QueueDirectory; readonly name: string }) {
+/** A search may read the keys of the whole backlog, so the pause after it is this multiple of its time. */
+const pauseFactor = 5;
+
+interface FindJobProps {
+  readonly directory: QueueDirectory;
+  readonly name: string;
+  /** The job is searched again when this changes. */
+  readonly version: number;
+}
+
+/** Finds a job by its id, and follows its state. */
+export function FindJob({ directory, name, version }: FindJobProps) {
   const [id, setId] = useState("");
-  const [found, setFound] = useState<readonly FoundJob[]>();
-  const action = useAction();
-  const find = async (): Promise<void> => {
-    setFound(undefined);
-    const job = await directory.job(name, id);
-    setFound(job === null ? [] : [job]);
-  };
+  const [isSubmitted, setSubmitted] = useState(false);
+  const search = usePoll(
+    isSubmitted ? id : undefined,
+    async () => {
+      const startMs = performance.now();
+      const job = await directory.job(name, id);
+      return { jobs: job === null ? [] : [job], tookMs: performance.now() - startMs };
+    },
+    (last) => last && Math.max(pauseMsAfter(last.jobs), pauseFactor * last.tookMs),
+  );
+  useRefresh(search, version);
   const form = (
-    <form class="controls" onSubmit={submitting(() => action.run(find))}>
+    <form class="controls" onSubmit={submitting(() => (isSubmitted ? search.refresh() : setSubmitted(true)))}>
       <input
         type="text"
         aria-label="Job id"
         placeholder="Job id"
         value={id}
-        readOnly={action.isBusy}
         onInput={(event) => {
           setId(event.currentTarget.value);
-          setFound(undefined);
+          setSubmitted(false);
         }}
       />
-      <button type="submit" disabled={action.isBusy || id === ""}>
+      <button type="submit" disabled={id === ""}>
         Find
       </button>
     </form>
   );
   return (
     <Card takesFocus title="Find a job" note={<span class="mono">{visible(name)}</span>} controls={form}>
-      <Failure error={action.error} />
-      {found !== undefined && (
-        <Table
-          stacks
-          columns={columns}
-          rows={found}
-          keyOf={(job) => job.id}
-          empty="No job has this id. It is completed, cancelled or unknown."
-        />
+      {isSubmitted && (
+        <Loaded from={search}>
+          {({ jobs }) => (
+            <Table
+              stacks
+              columns={columns}
+              rows={jobs}
+              keyOf={(job) => job.id}
+              empty="No job has this id. It is completed, cancelled or unknown."
+            />
+          )}
+        </Loaded>
       )}
     </Card>
   );

@@ -1,10 +1,10 @@
 import { Fragment } from "preact";
-import { useMemo } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 import { directoryPrefix, QueueDirectory, type QueueStatus } from "#client/internal";
 import { count, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
-import { covers, grantsOf, grantText, listableScope } from "../../logic/permissions.ts";
-import { type CountedQueue, countQueues } from "../../logic/queues.ts";
+import { covers, grantsOf, grantsText, grantText, listableScope } from "../../logic/permissions.ts";
+import { type CountedQueue, countQueues, pauseMs } from "../../logic/queues.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
 import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
@@ -16,7 +16,6 @@ import { FailedJobs } from "./failed-jobs.tsx";
 import { FindJob } from "./find-job.tsx";
 import { Schedules } from "./schedules.tsx";
 
-const pauseMs = 5_000;
 const pageQueues = 10;
 
 type Row = CountedQueue & QueueStatus;
@@ -54,9 +53,9 @@ export function QueuesPage({ parameters }: Route) {
 }
 
 function Forbidden({ keyspace, prefix }: Place) {
-  const grants = grantsOf(useDashboard().access, "read");
+  const { access } = useDashboard();
   // A grant for the keys of one queue is not a `prefix` option.
-  const links = grants
+  const links = grantsOf(access, "read")
     .filter((grant) => grant.prefix?.includes(directoryPrefix("")) !== true)
     .map((grant) => (
       <a key={grantText(grant)} href={hrefOf("queues", { keyspace: grant.keyspace, prefix: grant.prefix })}>
@@ -68,7 +67,7 @@ function Forbidden({ keyspace, prefix }: Place) {
     <Notice tone="warning" action={links}>
       <strong>Your token may not read these queues.</strong> It needs to read the keys of the keyspace{" "}
       {keyspace} that start with <code>{visible(directoryPrefix(prefix))}</code>, and has only:{" "}
-      {grants.map(grantText).join("; ")}
+      {grantsText(access)}
     </Notice>
   );
 }
@@ -114,6 +113,12 @@ function Queues({ place, selected }: { readonly place: Place; readonly selected:
     },
     pauseMs,
   );
+  const [retries, setRetries] = useState(0);
+  const onRetried = (name: string): void => {
+    setRetries((before) => before + 1);
+    earlier.delete(name);
+    page.refresh();
+  };
   return (
     <>
       <Card title="Jobs by queue" note="A large queue is counted less often.">
@@ -130,13 +135,12 @@ function Queues({ place, selected }: { readonly place: Place; readonly selected:
         page.data?.items[0] !== undefined && <p class="note">Select a queue to see its jobs and schedules.</p>
       ) : (
         <Fragment key={selected}>
-          <FindJob directory={directory} name={selected} />
+          <FindJob directory={directory} name={selected} version={retries} />
           <FailedJobs
             {...place}
             directory={directory}
             name={selected}
-            version={page.data?.items.find(({ name }) => name === selected)?.failed ?? 0}
-            onRetried={page.refresh}
+            onRetried={() => onRetried(selected)}
           />
           <Schedules directory={directory} name={selected} />
         </Fragment>

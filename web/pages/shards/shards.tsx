@@ -9,6 +9,7 @@ import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { pauseMsFor } from "../../state/use-cluster.ts";
+import { useKeyspaces } from "../../state/use-keyspaces.ts";
 import { usePoll, useRefresh } from "../../state/use-poll.ts";
 import { Empty, Failure, Loaded, PageHead, Select, submitting } from "../../ui/basics.tsx";
 import { ShardMapCard } from "./map.tsx";
@@ -18,10 +19,10 @@ import { ShardTable } from "./shard-table.tsx";
 const historyPauseMs = 10_000;
 
 export function ShardsPage({ parameters }: Route) {
-  const { api, cluster } = useDashboard();
+  const { cluster } = useDashboard();
   const { id, keyspace: name, node } = parameters;
   const status = cluster.data?.status;
-  const keyspaces = usePoll("keyspaces", () => api.poll.listKeyspaces(), pauseMsFor(status, 5));
+  const keyspaces = useKeyspaces();
   return (
     <Loaded from={keyspaces}>
       {(all) => {

@@ -16,10 +16,11 @@ import { RateInputs } from "./rate-inputs.tsx";
 interface TokenPanelProps {
   readonly token: Token;
   readonly onChange: (change: Change) => void;
+  readonly onClose: () => void;
 }
 
 /** Sets the rates of one token, rotates it, or revokes it. */
-export function TokenPanel({ token, onChange }: TokenPanelProps) {
+export function TokenPanel({ token, onChange, onClose }: TokenPanelProps) {
   const { api, access } = useDashboard();
   const { admin } = api.kv;
   const { name, created, rotated, overlap_until: overlapUntil } = token;
@@ -29,12 +30,16 @@ export function TokenPanel({ token, onChange }: TokenPanelProps) {
   const [original] = useState(JSON.stringify(rateFields));
   const isEdited = JSON.stringify(rateFields) !== original;
   const release = useUnsaved(isEdited ? `Discard the new rates of ${name}?` : undefined, ["name"]);
-  const change = (text: string, send: (once: Once) => Promise<Omit<Change, "text">>): void =>
+  const change = (text: string, send: (once: Once) => Promise<Omit<Change, "text">>, closes = true): void =>
     action.run(async (once) => {
-      const result = await send(once);
+      onChange({ ...(await send(once)), text });
+      if (!closes) return;
       release();
-      onChange({ ...result, text });
+      onClose();
     }, text);
+  // A rotation does not save the rates, so edited ones stay in the form.
+  const rotate = (): void =>
+    change(`Rotated ${name}.`, () => admin.rotateToken(name, { overlap }), !isEdited);
   const setRates = (): Promise<Token> => {
     const rates = ratesOf(rateFields);
     return typeof rates === "string" ? Promise.reject(new Error(rates)) : admin.changeToken(name, rates);
@@ -78,7 +83,7 @@ export function TokenPanel({ token, onChange }: TokenPanelProps) {
             question={`Give ${name} a new secret?`}
             verb="Rotate token"
             disabled={action.isBusy || overlap === ""}
-            onConfirm={() => change(`Rotated ${name}.`, () => admin.rotateToken(name, { overlap }))}
+            onConfirm={rotate}
           >
             The old secret stops working after {overlap}. Give the clients the new one before then.
             {isOwn && " You are signed in with this token, and lose this page when the old secret ends."}

@@ -47,7 +47,11 @@ export function TokensPage({ parameters }: Route) {
     // A later change must not replace a secret that the user has yet to copy.
     setChanges((before) => [change, ...before.filter(({ secret }) => secret !== undefined)]);
     tokens.refresh();
-    navigate(hrefOf("tokens"));
+  };
+  const close = (): void => navigate(hrefOf("tokens"));
+  const onCreated = (change: Change): void => {
+    onChange(change);
+    close();
   };
   const { name } = parameters;
   const selected = tokens.data?.find((token) => token.name === name);
@@ -65,8 +69,10 @@ export function TokensPage({ parameters }: Route) {
           onDismiss={() => setChanges(changes.filter((other) => other !== change))}
         />
       ))}
-      {parameters["new"] !== undefined && <NewToken onChange={onChange} />}
-      {selected !== undefined && <TokenPanel key={name} token={selected} onChange={onChange} />}
+      {parameters["new"] !== undefined && <NewToken onChange={onCreated} />}
+      {selected !== undefined && (
+        <TokenPanel key={name} token={selected} onChange={onChange} onClose={close} />
+      )}
       {name !== undefined && tokens.data !== undefined && selected === undefined && (
         <Notice tone="warning">No stored token has that name.</Notice>
       )}
