@@ -251,7 +251,7 @@ describe("the audit log (R84)", () => {
     );
     vi.spyOn(services, "undo").mockImplementationOnce((intent, done) =>
       undo(intent, (page) =>
-        done(page.kind === "failed" ? page : { ...page, writtenKeys: 1, keysInDoubt: 1 }),
+        done(page.kind === "failed" ? page : { ...page, keys: [], writtenKeys: 1, keysInDoubt: 1 }),
       ),
     );
     onTestFinished(() => void vi.restoreAllMocks());
@@ -259,11 +259,14 @@ describe("the audit log (R84)", () => {
     const since = cluster.clock.wallMicros();
     const records = await front.added(async () => {
       await front.send("DELETE /v1/scan?prefix=doubt/", { headers });
-      await front.send(`POST /v1/undo?prefix=doubt/&since=${since}&action=doubt`);
+      const line = `POST /v1/undo?prefix=doubt/&since=${since}&action=doubt`;
+      for (let attempt = 0; attempt < 2; attempt++)
+        await front.send(line, { headers: { "kvorum-action": "undo-doubt" } });
     });
     expect(records).toMatchObject([
       { operation: "deleteRange", outcome: "unknown", count: 1 },
       { operation: "undo", outcome: "unknown", count: 1 },
+      { operation: "undo", outcome: "ok", count: 1 },
     ]);
   });
 

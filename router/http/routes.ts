@@ -18,6 +18,7 @@ import { serveReservation } from "./handlers/coordination/reservations.ts";
 import { nodeNames } from "./handlers/failures.ts";
 import { serveHistory } from "./handlers/history/history.ts";
 import { serveUndo } from "./handlers/history/undo.ts";
+import { UndoCounts } from "./handlers/history/undo-counts.ts";
 import { serveBatch } from "./handlers/keys/batch.ts";
 import { KeyHandlers } from "./handlers/keys/key.ts";
 import { type InnerHandlers, type MultiplexOptions, serveMultiplex } from "./handlers/keys/multiplex.ts";
@@ -88,12 +89,13 @@ export class ApiService implements Service {
       routes: (exchange) => serveRouteTable(exchange, cache),
       readyz: (exchange) => pages.readyz(exchange),
     };
+    const undoCounts = new UndoCounts();
     this.#handlers = {
       ...this.#directHandlers,
       addresses: (exchange) => serveAddresses(exchange, cache),
       watch: (exchange) => this.#watch.serve(exchange, new ResponseOutput(exchange, clock)),
       history: (exchange) => serveHistory(exchange, context),
-      undo: (exchange) => serveUndo(exchange, services),
+      undo: (exchange) => serveUndo(exchange, services, undoCounts),
       backup: (exchange) => serveBackup(exchange, context),
       snapshots: (exchange, body) => snapshots.open(exchange, body),
       allSnapshots: (exchange) => snapshots.list(exchange),

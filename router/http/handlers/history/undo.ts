@@ -1,7 +1,8 @@
 import { createHash } from "node:crypto";
 import { type ApiType, encode, type FieldReader, revertedResults, skippedResults } from "#proto";
-import type { KeyRange, Services, UndoIntent, UndoneKey } from "#router/routing";
+import type { KeyRange, Services, UndoIntent, UndoneKey, UndoOutcome } from "#router/routing";
 import { Problem } from "../../api/problem.ts";
+import type { RequestAudit } from "../../audit/request-audit.ts";
 import { allows, allowsRange, authoriseRange } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
 import { readAttribution } from "../../request/attribution.ts";
@@ -19,6 +20,7 @@ import { badParameter, type Query } from "../../request/query.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import { problemOf } from "../failures.ts";
 import { readAttributionFilter, readSelectedKeys } from "./history.ts";
+import type { ServedPage, UndoCounts } from "./undo-counts.ts";
 import { positionFields, readPosition } from "./undo-position.ts";
 
 /** The keys of each reverted result that a page lists. It lists all skipped keys. */
@@ -30,7 +32,7 @@ type Selection = Omit<UndoIntent, "timeoutMs" | "attribution" | "mayRead" | "may
  * `POST /v1/undo`.
  * @throws Problem if the request is invalid
  */
-export function serveUndo(exchange: Exchange, services: Pick<Services, "undo">): void {
+export function serveUndo(exchange: Exchange, services: Pick<Services, "undo">, counts: UndoCounts): void {
   requireType(exchange, "application/json");
   rejectConditions(exchange.headers, "idempotency-key");
   const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
@@ -42,8 +44,13 @@ export function serveUndo(exchange: Exchange, services: Pick<Services, "undo">):
   const mayRead = (key: Uint8Array): boolean => allows(permissions, "read", key);
   const mayWrite = (range: KeyRange): boolean => allowsRange(permissions, "write", range);
   const intent = { ...selection, ...readCursor(exchange, query, digest), mayRead, mayWrite, timeoutMs };
-  if (exchange.audit?.holds(() => serveUndo(exchange, services))) return;
+  if (exchange.audit?.holds(() => serveUndo(exchange, services, counts))) return;
+  const cursor = query.take("cursor");
   services.undo(intent, (outcome) => {
+    const ownAction = outcome.kind === "failed" ? intent.attribution?.action : outcome.action;
+    const name = `${permissions.principal.name} ${ownAction} ${digest}`;
+    if (exchange.audit !== undefined)
+      audit(exchange.audit, outcome, counts.add(name, servedPage(cursor, outcome)));
     if (outcome.kind === "failed") return exchange.fail(problemOf(outcome, ""));
     const { keys, action, firstMicros, rest } = outcome;
     const page: ApiType<"UndoPage"> = {
@@ -60,12 +67,23 @@ export function serveUndo(exchange: Exchange, services: Pick<Services, "undo">):
       action,
       cursor: rest === undefined ? null : recordedCursorOf({ action }, [digest, ...positionFields(rest)]),
     };
-    // `keys` also has those that a lost attempt has written, which that attempt has counted (R84).
-    const isInDoubt = outcome.keysInDoubt > 0;
-    exchange.audit?.note({ count: outcome.writtenKeys, action, isPartial: rest !== undefined && !isInDoubt });
-    if (isInDoubt) exchange.audit?.failed("timeout", "unknown");
     exchange.json(200, "Cache-Control: no-store\r\n", page);
   });
+}
+
+function servedPage(cursor: string | undefined, outcome: UndoOutcome): ServedPage {
+  if (outcome.kind === "failed")
+    return { cursor, written: 0, reported: 0, isInDoubt: outcome.outcome === "unknown" };
+  const reported = outcome.keys.filter(({ result }) => result === "restored" || result === "deleted").length;
+  return { cursor, written: outcome.writtenKeys, reported, isInDoubt: outcome.keysInDoubt > 0 };
+}
+
+/** A write in doubt ends the record as `unknown`, because the next page may go to another server. */
+function audit(record: RequestAudit, outcome: UndoOutcome, count: number): void {
+  if (outcome.kind === "failed") return;
+  const { action, rest, keysInDoubt } = outcome;
+  record.note({ count, action, isPartial: rest !== undefined && keysInDoubt === 0 });
+  if (keysInDoubt > 0) record.failed("timeout", "unknown");
 }
 
 /** @throws Problem */
