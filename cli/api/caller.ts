@@ -11,7 +11,7 @@ import { timeout, token, url } from "../args/flags.ts";
 import { UsageError } from "../args/setting.ts";
 import type { Context, Io } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
-import { type Request, RequestError, RetryPolicy, targetOf } from "./request.ts";
+import { mayStartAgain, type Request, RequestError, RetryPolicy, targetOf } from "./request.ts";
 import { type ClientTls, tlsReader } from "./tls.ts";
 
 export const defaultUrls: readonly string[] = ["http://127.0.0.1:7401"];
@@ -108,7 +108,7 @@ export class CommandCaller extends Caller {
         this.#hasResponded = true;
         return result;
       } catch (error) {
-        if (!(error instanceof RequestError) || error.problem.code !== "rate_limited") throw error;
+        if (!(error instanceof RequestError) || !mayStartAgain(request, error)) throw error;
         const waitMs = error.problem.retry_after_ms ?? 1_000;
         if (io.nowMs() + waitMs >= untilMs) throw error;
         if (!this.#hasReportedRate && waitMs >= 1_000) io.err(`waiting: ${error.problem.detail}\n`);

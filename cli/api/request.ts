@@ -107,7 +107,7 @@ export class RetryPolicy {
     const wasInDoubt = this.#error.exitCode === exitCodes.unknown;
     if (!wasInDoubt || status === 409 || status === 412) this.#error = error;
     // `CommandCaller` waits for a rate outside the timeout, so that the next attempt has all of it.
-    if (!wasInDoubt && error.problem.code === "rate_limited") return false;
+    if (!wasInDoubt && mayStartAgain(this.#request, error)) return false;
     // A delete is the remedy for a full disk, so waiting cannot help it. Its error names the one that works.
     if (!wasInDoubt && method === "DELETE" && error.problem.code === "storage_full") return false;
     if (error.exitCode === exitCodes.unavailable) {
@@ -140,6 +140,15 @@ export class RetryPolicy {
       `${origin}: ${advice ?? `${reason}: no complete response`}`,
     );
   }
+}
+
+/**
+ * Whether a request has met a rate limit, and can be sent as a new call after the wait. A write that a proxy
+ * may have resent cannot, because the new call would have another generated key (R24).
+ */
+export function mayStartAgain({ harmless, idempotencyKey }: Request, error: RequestError): boolean {
+  if (error.problem.code !== "rate_limited") return false;
+  return error.exitCode !== exitCodes.unknown || harmless === true || idempotencyKey !== undefined;
 }
 
 function hintOf(code: string): string {

@@ -53,6 +53,19 @@ it("R85: a wait for the token's rate does not shorten the timeout of the next at
   expect(fixture.requests[1]?.timeoutMs).toBeGreaterThan(1_000);
 });
 
+it("R24: a write that a proxy may have resent keeps its generated key through a wait for the rate", async () => {
+  const limited = problem(429, "rate_limited", {
+    retryable: true,
+    retry_after_ms: 100,
+    outcome: "not_applied",
+  });
+  const relayed = { ...limited, headers: { ...limited.headers, server: "nginx" } };
+  fixture.respond = () => (fixture.requests.length === 1 ? relayed : { body: '{"revision":1}' });
+  expect((await fixture.kvorum(["put", "k", "v"])).code).toBe(0);
+  const [first, second] = fixture.requests.map(({ headers }) => headers["idempotency-key"]);
+  expect([first, second]).toEqual([expect.any(String), first]);
+});
+
 it("R85: a full keyspace is a failure that no retry helps", async () => {
   const facts = { retryable: false, outcome: "unknown", attempt_outcome: "not_applied" };
   fixture.respond = () => problem(507, "keyspace_full", facts);
