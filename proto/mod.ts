@@ -484,6 +484,7 @@ export {
   cutMethod,
   cutRequestCodec,
   readCutResponse,
+  barrierStepMsMax,
 } from "./rpc/cut.ts";
 export {
   type ActivitySample,

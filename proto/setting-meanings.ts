@@ -37,7 +37,7 @@ export const settingMeanings = {
   max_open_snapshots:
     "Maximum number of open snapshots that cover one shard. Each token may have 4 more for backups.",
   snapshot_pause_ms:
-    "The longest time for which opening a snapshot may pause a shard's writes, for each 256 shards that it covers and at most 10 s in all. The pause then ends, and the router tries again.",
+    "How long the first try to open a snapshot may pause a shard's writes, for each 256 shards that it covers. A try that runs out of time is repeated with three times the limit, up to 10 s.",
   snapshot_keep_bytes:
     "Size limit of the old values that a shard keeps for one snapshot. A snapshot that needs more is closed.",
   history_keep_bytes:

@@ -23,6 +23,7 @@ export { cryptoRandom, type Random, seededRandom } from "./random.ts";
 export { fitsReserve, Places, reserveShare } from "./reserve.ts";
 export { rounded } from "./rounded.ts";
 export { parseSavedJson } from "./saved-json.ts";
+export { type StepAttempt, type StepLimits, StepTimeout } from "./step-timeout.ts";
 export { TextError } from "./text-error.ts";
 export { VirtualClock } from "./virtual-clock.ts";
 export { Waiters } from "./waiters.ts";

@@ -8,7 +8,7 @@ import {
 } from "#proto";
 import type { Host } from "#raft/host";
 import type { RouteCache } from "#router/routing";
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, type StepLimits, StepTimeout } from "#runtime";
 import type { Engine } from "#storage";
 import type { Mesh } from "#transport";
 
@@ -21,7 +21,7 @@ export function routesNotReadyReasons(routes: RouteCache): string[] {
 export const natsNotConnected = "NATS is not connected";
 
 const pollMs = 100;
-const readTimeoutMs = 2_000;
+const readLimits: StepLimits = { name: "the read of a starting node", firstMs: 2_000, maxMs: 6_000 };
 /** A peer counts as out after this silence. Nodes that share a group exchange ten heartbeats per second. */
 const outAfterMs = 2_000;
 /** A longer interval between two checks means that the process has stalled. */
@@ -51,6 +51,7 @@ interface Members {
  */
 export class Readiness {
   readonly #parts: ReadinessParts;
+  readonly #readTimeout: StepTimeout;
   /** Since then, the node has been connected and has not stalled, so a peer's silence is the peer's own. */
   #listeningSinceMs = 0;
   #checkedMs = Number.NEGATIVE_INFINITY;
@@ -65,6 +66,7 @@ export class Readiness {
   constructor(parts: ReadinessParts) {
     const { engine, host } = parts;
     this.#parts = parts;
+    this.#readTimeout = new StepTimeout(parts.clock, readLimits);
     this.#isNew = engine.get("meta", newNodeRow) !== undefined;
     if (!this.#isNew && host.groups().every((group) => group === placementGroup)) this.#setNew(true);
     this.#poll();
@@ -148,7 +150,9 @@ export class Readiness {
   #confirm(group: GroupId): void {
     if (this.#reading.has(group)) return;
     this.#reading.add(group);
-    this.#parts.host.read(group, { lease: false, timeoutMs: readTimeoutMs }, ({ kind }) => {
+    const attempt = this.#readTimeout.begin();
+    this.#parts.host.read(group, { lease: false, timeoutMs: attempt.limitMs }, ({ kind }) => {
+      attempt.end(kind === "ready");
       this.#reading.delete(group);
       if (kind === "ready") this.#caughtUp.add(group);
     });

@@ -1,9 +1,9 @@
 import { type Address, addressOf, type RouteNode, tryDecode } from "#proto";
-import type { Clock } from "#runtime";
+import { type Clock, type StepLimits, StepTimeout } from "#runtime";
 import type { AssembledNode } from "../assembly/node.ts";
 
 /** How long a request waits for a process that does not respond. */
-const timeoutMs = 1_000;
+const limits: StepLimits = { name: "a request to other processes", firstMs: 1_000, maxMs: 9_000 };
 /** How long the list of stateless routers is reused. */
 const routersMaxAgeMs = 30_000;
 
@@ -35,6 +35,7 @@ export interface Gathered<T> {
 /** The processes of the cluster, and requests to many of them. It needs no quorum. */
 export class MonitorPeers {
   readonly #options: PeersOptions;
+  readonly #timeout: StepTimeout;
   #routers: readonly Peer[] = [];
   #routersAtMs = Number.NEGATIVE_INFINITY;
   /** The calls that wait for the list in flight. They would otherwise omit new routers silently. */
@@ -42,6 +43,7 @@ export class MonitorPeers {
 
   constructor(options: PeersOptions) {
     this.#options = options;
+    this.#timeout = new StepTimeout(options.clock, limits);
   }
 
   nodes(): Peer[] {
@@ -55,7 +57,8 @@ export class MonitorPeers {
     const isFresh = clock.nowMs() - this.#routersAtMs < routersMaxAgeMs;
     if (isFresh) return respond();
     if (this.#waiting.push(respond) > 1) return;
-    service.router.admin({ operation: "routers.list", parameters: {} }, timeoutMs, (outcome) => {
+    const { limitMs } = this.#timeout.begin();
+    service.router.admin({ operation: "routers.list", parameters: {} }, limitMs, (outcome) => {
       if (outcome.kind === "ok" && Array.isArray(outcome.body)) {
         const addresses = outcome.body.filter((address): address is Address => typeof address === "string");
         this.#routers = addresses.map((address) => ({ name: routerName(address), address }));
@@ -72,12 +75,16 @@ export class MonitorPeers {
     if (others.length === 0) return done({ found: [], missing: [] });
     const found: [string, T][] = [];
     const missing: string[] = [];
+    const attempt = this.#timeout.begin();
     for (const { name, address } of others) {
-      rpc.call(address, question.method, question.body, timeoutMs, (result) => {
+      rpc.call(address, question.method, question.body, attempt.limitMs, (result) => {
         const value = result.ok ? tryDecode(question.decode, result.body) : undefined;
         if (value === undefined) missing.push(name);
         else found.push([name, value]);
-        if (found.length + missing.length === others.length) done({ found, missing: missing.sort() });
+        if (found.length + missing.length < others.length) return;
+        // Processes that are down must not lengthen the wait, as long as another responds in time.
+        attempt.end(found.length > 0);
+        done({ found, missing: missing.sort() });
       });
     }
   }

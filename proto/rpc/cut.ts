@@ -7,6 +7,8 @@ import { type ServedCodec, servedCodecOf } from "./served.ts";
  * idempotent. A rejection has the same format as for a read.
  */
 export const cutMethod = 40;
+/** The longest time that a leader gives a step of a barrier, and so the longest pause of its writes. */
+export const barrierStepMsMax = 10_000;
 
 const records = {
   CutRequest: {
@@ -30,8 +32,11 @@ const records = {
         backupOf: "trailing string | undefined",
         owner: "trailing string | undefined",
       },
-      /** Stops new transactions from locking keys, and waits until the present ones have finished. */
-      drain: { barrier: "string", shards: "positive" },
+      /**
+       * Stops new transactions from locking keys, and waits until the present ones have finished. `stepMs`
+       * replaces the leader's limit of each step, after that has proved too short (R144).
+       */
+      drain: { barrier: "string", shards: "positive", stepMs: "trailing positive | undefined" },
       /** Pauses writes. */
       hold: {
         barrier: "string",

@@ -112,6 +112,10 @@ export class Host implements GroupHost {
     return this.#parts.transfers.remaining;
   }
 
+  get roundTripMs(): number {
+    return this.#parts.liveness.roundTripMs;
+  }
+
   // ---- Group operations
 
   propose(id: GroupId, command: Uint8Array, done: ProposeDone): void {

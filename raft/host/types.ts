@@ -202,6 +202,8 @@ export interface GroupHost {
   compact(group: GroupId, done: (compacted: boolean) => void): void;
   /** Whether this host's failure detector suspects `node` (R21). */
   suspected(node: NodeId): boolean;
+  /** The measured round trip to a majority of the nodes, in ms; 0 without a peer (R144). */
+  readonly roundTripMs: number;
   /** What the followers have stored of the snapshots that a group is sending now. */
   snapshotBytes(group: GroupId): number;
 }

@@ -196,7 +196,7 @@ export class Router {
     );
     this.snapshots = new Snapshots(this.context, { whyClosed, keyspaces, loadGate: this.#loadGate });
     this.transactions = new Transactions(this.context, keyspaces);
-    this.resolver = new Resolver(this.transactions.sender, admin);
+    this.resolver = new Resolver(this.context.clock, this.transactions.sender, admin);
     const { shards } = this.context;
     cache.onLeaderChange((shard) => shards.wake(shard));
     cache.onChange(() => shards.prune((id) => cache.shard(id) !== undefined));

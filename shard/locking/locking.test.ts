@@ -14,7 +14,7 @@ class Leader extends ReplicaFixture {
   readonly time = new VirtualClock(0);
   readonly locking = new Locking(
     this.engine,
-    this.time,
+    { clock: this.time, roundTripMs: () => 0 },
     () => {},
     () => this.isOpen,
   );

@@ -1,6 +1,6 @@
-import type { Clock } from "#runtime";
 import type { Engine } from "#storage";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
+import type { LockTiming } from "./holder.ts";
 import { ReadWaits } from "./read-waits.ts";
 import { type SettleLog, Settler } from "./settler.ts";
 import type { LockStats } from "./stats.ts";
@@ -14,11 +14,16 @@ export class Locking {
   readonly settler: Settler;
 
   /** @param isOpen - whether the state machine is still that of its shard on this node */
-  constructor(engine: Engine, clock: Clock, log: SettleLog, isOpen: (machine: ShardStateMachine) => boolean) {
+  constructor(
+    engine: Engine,
+    timing: LockTiming,
+    log: SettleLog,
+    isOpen: (machine: ShardStateMachine) => boolean,
+  ) {
     const isLed = (machine: ShardStateMachine): boolean => machine.leadership.isLeader && isOpen(machine);
-    this.writes = new WriteWaits(clock, engine, this.stats, isLed);
-    this.reads = new ReadWaits(clock, this.stats, this.writes, isOpen);
-    this.settler = new Settler(clock, log, this.stats, isLed);
+    this.writes = new WriteWaits(timing, engine, this.stats, isLed);
+    this.reads = new ReadWaits(timing, this.stats, this.writes, isOpen);
+    this.settler = new Settler(timing, log, this.stats, isLed);
   }
 
   /** Called when a shard's transactions or its leader have changed, or it was closed. */

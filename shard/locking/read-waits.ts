@@ -4,7 +4,7 @@ import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { Footprint } from "../transactions/footprint.ts";
 import { delaysExpiry } from "../transactions/lock-table.ts";
 import type { Part } from "../transactions/transaction-state.ts";
-import { holderOf, stalledMs } from "./holder.ts";
+import { holderOf, type LockTiming, stalledMs } from "./holder.ts";
 import type { LockStats } from "./stats.ts";
 import { reserveMsMax, type WriteWaits } from "./write-waits.ts";
 
@@ -70,6 +70,7 @@ export function blockerOfRead(
 
 /** The reads that wait for parts to finish, on leaders and followers. */
 export class ReadWaits {
+  readonly #timing: LockTiming;
   readonly #clock: Clock;
   readonly #stats: LockStats;
   readonly #writes: WriteWaits;
@@ -79,12 +80,13 @@ export class ReadWaits {
   #count = 0;
 
   constructor(
-    clock: Clock,
+    timing: LockTiming,
     stats: LockStats,
     writes: WriteWaits,
     isOpen: (machine: ShardStateMachine) => boolean,
   ) {
-    this.#clock = clock;
+    this.#timing = timing;
+    this.#clock = timing.clock;
     this.#stats = stats;
     this.#writes = writes;
     this.#isOpen = isOpen;
@@ -96,7 +98,7 @@ export class ReadWaits {
    * @param first - a part that blocks the read now
    */
   wait(read: BlockedRead, first: Part): void {
-    const holder = holderOf(first, this.#clock);
+    const holder = holderOf(first, this.#timing);
     if (holder.isStalled) return read.reject({ kind: "timeout", holder });
     if (this.#count >= waitersMax)
       return read.reject({
@@ -128,7 +130,7 @@ export class ReadWaits {
     const periodMs = reserves === undefined ? stalledMs : reserveMsMax;
     const waiter = { check, close: () => reject({ kind: "no_replica" }) };
     const leave = this.#enter(machine, waiter, Math.min(leftMs, periodMs), () => {
-      if (leftMs <= periodMs) reject({ kind: "timeout", holder: holderOf(part, this.#clock) });
+      if (leftMs <= periodMs) reject({ kind: "timeout", holder: holderOf(part, this.#timing) });
       else if (reserves === undefined) resume(wait);
       // After its reservation has lapsed, the read waits for the present parts without one.
       else resume({ ...wait, sinceMicros: machine.clockMicros });

@@ -3,6 +3,7 @@ import { type Clock, EarliestTimer } from "#runtime";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { StoredCommit } from "../transactions/rows.ts";
 import type { Part } from "../transactions/transaction-state.ts";
+import type { LockTiming } from "./holder.ts";
 import type { LockStats } from "./stats.ts";
 
 const pollEveryMs = 250;
@@ -11,6 +12,8 @@ const pollEveryMs = 250;
  * lock. If it were settled as early as a part, an overloaded cluster would finish most transactions twice.
  */
 const graceMs = { parts: 750, commits: 4_000 } as const;
+/** The least grace period on slow links. A live coordinator finishes its parts within this time (R144). */
+const graceRoundTrips = 5;
 /** Limit of the parts, and of the commit records, that the node settles at once. */
 const inFlightMax = 1_024;
 
@@ -31,6 +34,7 @@ interface DueItem {
  * shard has a transaction.
  */
 export class Settler {
+  readonly #timing: LockTiming;
   readonly #clock: Clock;
   readonly #log: SettleLog;
   readonly #stats: LockStats;
@@ -48,16 +52,17 @@ export class Settler {
   resolver: TxnResolver | undefined;
 
   constructor(
-    clock: Clock,
+    timing: LockTiming,
     log: SettleLog,
     stats: LockStats,
     isLed: (machine: ShardStateMachine) => boolean,
   ) {
-    this.#clock = clock;
+    this.#timing = timing;
+    this.#clock = timing.clock;
     this.#log = log;
     this.#stats = stats;
     this.#isLed = isLed;
-    this.#timer = new EarliestTimer(clock, () => this.#poll());
+    this.#timer = new EarliestTimer(timing.clock, () => this.#poll());
   }
 
   close(): void {
@@ -85,12 +90,13 @@ export class Settler {
    */
   #dueItems(): DueItem[] {
     const nowMs = this.#clock.nowMs();
+    const graceMsMin = graceRoundTrips * this.#timing.roundTripMs();
     const due: DueItem[] = [];
     for (const { group, transactions, frozen } of this.#active) {
       if (frozen !== undefined) continue;
       for (const item of [...transactions.locks.holders, ...transactions.commits.values()]) {
         const dueMs = this.#dueMs.get(item);
-        if (dueMs === undefined) this.#dueMs.set(item, nowMs + graceMs[kindOf(item)]);
+        if (dueMs === undefined) this.#dueMs.set(item, nowMs + Math.max(graceMs[kindOf(item)], graceMsMin));
         else if (dueMs <= nowMs) due.push({ group, item, dueMs });
       }
     }

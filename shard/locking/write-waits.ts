@@ -7,13 +7,13 @@ import {
   operationTags,
   type WriteResult,
 } from "#proto";
-import { type Cancel, type Clock, invariant } from "#runtime";
+import { type Cancel, type Clock, invariant, type StepLimits, StepTimeout } from "#runtime";
 import type { Engine } from "#storage";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { hashOfKey } from "../dedup/sessions/page.ts";
 import { type Access, accessOf } from "../transactions/access.ts";
 import type { Footprint } from "../transactions/footprint.ts";
-import { holderOf, stalledMs } from "./holder.ts";
+import { holderOf, type LockTiming, stalledMs } from "./holder.ts";
 import { type Contender, LockQueue, type Ruling } from "./lock-queue.ts";
 import type { LockStats } from "./stats.ts";
 
@@ -21,7 +21,7 @@ import type { LockStats } from "./stats.ts";
 const waitersMax = 4_096;
 const waitingBytesMax = 64 * 2 ** 20;
 /** How long a split or a freeze keeps new prepares out. Placement repeats the order. */
-const drainMsMax = 500;
+const drainLimits: StepLimits = { name: "the wait for transactions", firstMs: 500, maxMs: 10_000 };
 /** How long a scan keeps new prepares out, so that a part whose home fails cannot block the whole range. */
 export const reserveMsMax = 2_000;
 
@@ -46,21 +46,24 @@ interface Waiter extends Contender {
 
 /** Holds back the writes that would meet a lock, before the log, for all shards that this node leads. */
 export class WriteWaits {
+  readonly #timing: LockTiming;
   readonly #clock: Clock;
   readonly #rows: Pick<Engine, "get" | "fetches">;
   readonly #stats: LockStats;
   readonly #queues = new Map<ShardStateMachine, LockQueue<Waiter>>();
   readonly #changed = new Set<LockQueue<Waiter>>();
   readonly #isLed: (machine: ShardStateMachine) => boolean;
+  readonly #drainTimeouts = new WeakMap<ShardStateMachine, StepTimeout>();
   #waitingBytes = 0;
 
   constructor(
-    clock: Clock,
+    timing: LockTiming,
     rows: Pick<Engine, "get" | "fetches">,
     stats: LockStats,
     isLed: (machine: ShardStateMachine) => boolean,
   ) {
-    this.#clock = clock;
+    this.#timing = timing;
+    this.#clock = timing.clock;
     this.#rows = rows;
     this.#stats = stats;
     this.#isLed = isLed;
@@ -93,13 +96,17 @@ export class WriteWaits {
       this.#dropIfIdle(queue);
       return then();
     }
+    const attempt = this.#drainTimeouts
+      .getOrInsertComputed(machine, () => new StepTimeout(this.#clock, drainLimits))
+      .begin();
     const end = (): void => {
       cancel();
+      attempt.end(queue.isDrained);
       queue.drains.delete(end);
       then();
       this.changed(machine);
     };
-    const cancel = this.#clock.after(drainMsMax, end);
+    const cancel = this.#clock.after(attempt.limitMs, end);
     queue.drains.add(end);
   }
 
@@ -151,7 +158,7 @@ export class WriteWaits {
   /** Describes a part of the shard that waits for an unresponsive home, if there is one. */
   stalledHolder({ transactions }: ShardStateMachine): LockHolder | undefined {
     for (const part of transactions.locks.holders) {
-      const holder = holderOf(part, this.#clock);
+      const holder = holderOf(part, this.#timing);
       if (holder.isStalled) return holder;
     }
     return undefined;
@@ -164,7 +171,7 @@ export class WriteWaits {
       watermarkMs,
       ({ txnId }) => txnId !== access.txnId,
     );
-    return part && holderOf(part, this.#clock);
+    return part && holderOf(part, this.#timing);
   }
 
   /** Reconsiders the shard's waiters after this turn. Called when its locks or its leader have changed. */

@@ -117,6 +117,7 @@ export class ShardService implements StateMachineFactory {
   readonly #logDivider: LogDivider;
   #settings: ShardSettings;
   #proposer: Proposer | undefined;
+  #host: GroupHost | undefined;
   #diskGuard: DiskGuard | undefined;
   #changes: ChangesHandler | undefined;
   #lapsedChunks: LapsedChunks | undefined;
@@ -178,7 +179,7 @@ export class ShardService implements StateMachineFactory {
     this.#versionKeeper.setKeepBytes(this.#settings.historyKeepBytes);
     this.locking = new Locking(
       engine,
-      clock,
+      { clock, roundTripMs: () => this.#host?.roundTripMs ?? 0 },
       (group, command, done) => maintenance.propose(group, encodeSettle(command), done),
       (machine) => this.#shards.isOpen(machine),
     );
@@ -188,6 +189,7 @@ export class ShardService implements StateMachineFactory {
   start(host: GroupHost): void {
     const { rpc, engine, clock } = this.#options;
     const proposer = new Proposer(host, this.#shards, this.#options.barrier);
+    this.#host = host;
     this.#proposer = proposer;
     this.#diskGuard = new DiskGuard(host, engine, clock);
     const gate: WriteGate = {
@@ -237,6 +239,7 @@ export class ShardService implements StateMachineFactory {
       beforeHold: gate.beforeWrite,
     });
     const purges = new PurgeHandler({
+      clock,
       shards: this.#shards,
       host,
       locks: this.locking.reads,

@@ -19,6 +19,8 @@ import type { RoundTripWindow } from "./slow-node.ts";
  */
 const promptGroupsMax = 1_000;
 const silenceMsPerGroup = 0.4;
+/** A longer round trip counts as this one. It also grows without end while a node's own packets are lost. */
+const roundTripMsMax = 2_000;
 
 /**
  * The failure detector. A peer is suspected after an election timeout without a heartbeat, or when NATS
@@ -197,6 +199,11 @@ export class Liveness {
       if (roundTrips !== undefined) reports.push(roundTrips);
     }
     return { roundTripsMs, reports };
+  }
+
+  /** The round trip to a majority of the nodes, for the limits that no retry can lengthen (R144). */
+  get roundTripMs(): number {
+    return Math.min(this.#roundTrips.majorityMs, roundTripMsMax);
   }
 
   get anySuspected(): boolean {

@@ -87,6 +87,12 @@ export class RoundTrips {
     }));
   }
 
+  /** The latest round trip to the nearer half of the peers, which make a majority with this node. */
+  get majorityMs(): number {
+    const echoedMs = [...this.#peers.values()].flatMap((peer) => peer.echoedMs ?? []).sort((a, b) => a - b);
+    return echoedMs[Math.ceil(echoedMs.length / 2) - 1] ?? 0;
+  }
+
   /** Ends a window. @returns its round trip to each peer that was measured in it, in ms */
   takeWindow(): ReadonlyMap<NodeId, number> {
     const roundTripsMs = new Map<NodeId, number>();

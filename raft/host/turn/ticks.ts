@@ -21,6 +21,10 @@ import type { SnapshotSender } from "../snapshots/send.ts";
 const housekeepingEveryMs = 1000;
 /** A node rests after this many ticks without work. */
 const idleTicksMin = 40;
+/** An election timeout lasts at least this many round trips. With less than one, no leader would last. */
+const roundTripsPerElection = 1.5;
+/** A leader that takes every fourth tick still sends a heartbeat within any follower's timeout. */
+const strideMax = 4;
 
 interface TickParts {
   readonly clock: Clock;
@@ -143,6 +147,7 @@ export class Ticks {
     this.#parts.retention.tick(nowMs);
     this.#parts.lagLimits.tick(nowMs);
     this.#count += 1;
+    const stride = this.#stride();
     for (const group of scheduler.active) {
       if (group.installing) continue;
       diskSpace.pauseFullFollowers(group);
@@ -151,12 +156,21 @@ export class Ticks {
       if (quiescing.quiesceIfIdle(group, nowMs) || failover.queue.defer(group)) continue;
       // Every third tick triples the timeouts of a follower that should not lead (R35, R39), and of a
       // transient group (R20). That group's heartbeats still come twice within any follower's timeout.
-      const isTicked = this.#count % 3 === 0 || !(quiescing.isTransient(group) || failover.yields(group));
+      const isDelayed = quiescing.isTransient(group) || failover.yields(group);
+      const isTicked = this.#count % (isDelayed ? Math.max(3, stride) : stride) === 0;
       if (isTicked) group.core.step({ kind: "tick", nowMs });
       if (group.reads.retry(nowMs) || isTicked) scheduler.enqueue(group);
     }
     heartbeats.refreshIfChanged();
     if (nowMs - this.#lastHousekeepingMs >= housekeepingEveryMs) this.#housekeeping(nowMs);
+  }
+
+  /** Groups take only one of this many ticks, which lengthens their timeouts on slow links (R144). */
+  #stride(): number {
+    const { liveness, scheduler, timing } = this.#parts;
+    if (scheduler.active.size === 0) return 1;
+    const needed = Math.ceil((roundTripsPerElection * liveness.roundTripMs) / timing.electionMinMs);
+    return Math.min(Math.max(1, needed), strideMax);
   }
 
   /**

@@ -511,7 +511,7 @@ export const nodeMetrics = {
   },
   kvorum_snapshot_barriers_lapsed_total: {
     type: "counter",
-    help: "Tries to open a snapshot that this node ended as a shard's leader, after snapshot_pause_ms.",
+    help: "Tries to open a snapshot that this node ended as a shard's leader, at the limit of the pause.",
   },
   kvorum_node_ready: { type: "gauge", help: "1 if /readyz reports this node as ready, otherwise 0." },
   kvorum_cluster_nodes: {

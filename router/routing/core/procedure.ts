@@ -1,5 +1,5 @@
 import type { Code } from "#proto";
-import type { Clock } from "#runtime";
+import type { Clock, StepTimeout } from "#runtime";
 import type { Failure } from "./outcome.ts";
 
 /**
@@ -61,6 +61,17 @@ export function* wait<Outcome = void>(start: (done: (outcome: Outcome) => void) 
 /** Returns a procedure's failure, instead of ending its caller with it. */
 export function attempt<Result>(procedure: Procedure<Result>): Procedure<Result | Failure> {
   return wait((done) => run<Result>(procedure, done));
+}
+
+/** Runs a procedure as one attempt of a step, with the limit that the earlier attempts call for (R144). */
+export function* timed<Result>(
+  timeout: StepTimeout,
+  step: (limitMs: number) => Procedure<Result>,
+): Procedure<Result> {
+  const { limitMs, end } = timeout.begin();
+  const outcome = yield* attempt(step(limitMs));
+  end(!isFailure(outcome));
+  return orFail(outcome);
 }
 
 /**

@@ -1,6 +1,7 @@
 import {
   appendCutResponse,
   appendReadRejection,
+  barrierStepMsMax,
   type CutCommand,
   type CutCount,
   type CutLimits,
@@ -21,7 +22,7 @@ import type { CutApplied } from "../../apply/cut.ts";
 import type { ShardStateMachine } from "../../apply/state-machine.ts";
 import type { WriteWaits } from "../../locking/write-waits.ts";
 import type { LocalShards } from "../replicas/local-shards.ts";
-import { notLeader } from "../replicas/not-leader.ts";
+import { redirectFrom } from "../replicas/not-leader.ts";
 import type { ProposeMaintenance } from "../replicas/proposer.ts";
 import { type CutOrigin, limitOf, placesOf } from "./cut-places.ts";
 import type { WritePauses } from "./write-pauses.ts";
@@ -52,8 +53,7 @@ export interface CutHandlerOptions {
 
 /** A step gets `pauseMs` for each so many shards of its barrier, up to a limit. */
 const shardsPerPause = 256;
-const stepMsMax = 10_000;
-const lapsed: CutResult = { kind: "void", reason: "the pause took longer than snapshot_pause_ms" };
+const lapsed: CutResult = { kind: "void", reason: "a leader ended its pause before the next step arrived" };
 const resting: CutResult = { kind: "void", reason: "another snapshot has just paused the shard" };
 
 interface PendingStep {
@@ -101,11 +101,11 @@ export class CutHandler {
         // A drain would keep the shard's other transactions out in vain (R111).
         const holder = this.#options.locks.stalledHolder(machine);
         if (holder !== undefined) return reject(pending, { kind: "timeout", holder });
-        const times = { waitMs: pauses.waitMs(group), stepMs: this.#stepMs(step.shards) };
+        const times = { waitMs: pauses.waitMs(group), stepMs: this.#stepMs(step) };
         return respond(pending, { kind: "probed", ...times, ...this.#countOf(machine, step) });
       }
       case "drain":
-        if (!pauses.begin(group, step.barrier, this.#stepMs(step.shards), step.shards))
+        if (!pauses.begin(group, step.barrier, this.#stepMs(step), step.shards))
           return respond(pending, resting);
         return this.#drain(pending, step.barrier);
       case "hold":
@@ -154,8 +154,9 @@ export class CutHandler {
     };
   }
 
-  #stepMs(shards: number): number {
-    return Math.min(this.#options.settings().pauseMs * Math.ceil(shards / shardsPerPause), stepMsMax);
+  #stepMs({ shards, stepMs }: { readonly shards: number; readonly stepMs?: number | undefined }): number {
+    const firstMs = this.#options.settings().pauseMs * Math.ceil(shards / shardsPerPause);
+    return Math.min(stepMs ?? firstMs, barrierStepMsMax);
   }
 
   #apply(pending: PendingStep, command: CutCommand): void {
@@ -188,9 +189,4 @@ function respond(
 
 function reject({ machine, responder, number }: PendingStep, result: ReadRejection): void {
   responder.respond(number, { clockMicros: machine.clockMicros, result }, appendReadRejection);
-}
-
-function redirectFrom({ leadership }: ShardStateMachine): ReadRejection {
-  const { isLeader, leaderNode: leader } = leadership;
-  return notLeader(isLeader ? undefined : leader);
 }

@@ -12,7 +12,7 @@ import {
   type Position,
 } from "#proto";
 import type { GroupHost, ReadOutcome } from "#raft/host";
-import type { Clock } from "#runtime";
+import { type Clock, type StepLimits, StepTimeout } from "#runtime";
 import { type Fetches, whenFetched } from "#storage";
 import type { Responder } from "#transport";
 import { isExtensionDue, waitMsMax } from "../../change-log/retention.ts";
@@ -22,7 +22,7 @@ import type { LocalShards, ReadyShard } from "../replicas/local-shards.ts";
 import { type Proposer, plainProposal, type Undecided } from "../replicas/proposer.ts";
 
 /** The timeout of ReadIndex. The caller has its own deadline. */
-const readTimeoutMs = 2_000;
+const readLimits: StepLimits = { name: "the read of a watch", firstMs: 2_000, maxMs: 18_000 };
 /** Limits the memory of all long polls on this node. Each counts `waiterBytes` plus its keys and filter. */
 const waitingBytesMax = 32 * 2 ** 20;
 const waiterBytes = 500;
@@ -61,6 +61,7 @@ export class ChangesHandler {
   readonly #due: Set<GroupId> = new Set();
   /** The shards with a retention entry in flight, each with the later polls that need it too. */
   readonly #extending: Map<GroupId, Poll[]> = new Map();
+  readonly #readTimeout: StepTimeout;
   #closed = false;
 
   constructor(host: GroupHost, shards: LocalShards, proposer: Proposer, gate: ChangesGate) {
@@ -68,6 +69,7 @@ export class ChangesHandler {
     this.#shards = shards;
     this.#proposer = proposer;
     this.#gate = gate;
+    this.#readTimeout = new StepTimeout(gate.clock, readLimits);
     this.#polls = new LongPolls(gate.clock, (poll) => this.#check(poll));
   }
 
@@ -92,7 +94,9 @@ export class ChangesHandler {
     const { log } = request;
     const serve = (): void => (log === request.shard ? this.#prepare(poll) : this.#serveAdopted(poll, log));
     if (!this.#needsReadIndex(request)) return serve();
-    this.#host.read(request.shard, { lease: false, timeoutMs: readTimeoutMs }, (outcome) => {
+    const attempt = this.#readTimeout.begin();
+    this.#host.read(request.shard, { lease: false, timeoutMs: attempt.limitMs }, (outcome) => {
+      attempt.end(outcome.kind === "ready");
       if (outcome.kind === "ready") serve();
       else respond(poll, this.#readIndexFailed(poll, outcome));
     });

@@ -1,5 +1,5 @@
 import { type AuditEntry, type AuditType, auditTypes } from "#proto";
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, type StepLimits, StepTimeout } from "#runtime";
 import type { Admin } from "../../core/calls/admin-call.ts";
 
 /** How long an operation waits for its record. While placement is this late, none waits at all. */
@@ -10,7 +10,7 @@ export const auditQueueMax = 2_000;
 const batchMax = 200;
 /** An entry for which no caller waits shares the next request, or is sent after this time. */
 const lingerMs = 10;
-const appendTimeoutMs = 3_000;
+const appendLimits: StepLimits = { name: "the append to the audit log", firstMs: 3_000, maxMs: 27_000 };
 const retryMs = 250;
 
 interface Queued {
@@ -27,6 +27,7 @@ export class AuditOutbox {
   readonly #clock: Clock;
   readonly #admin: Admin;
   readonly #onSent: () => void;
+  readonly #timeout: StepTimeout;
   /** The queued records of each type, by key. Administrative entries are sent first. */
   readonly #queues: Readonly<Record<AuditType, Map<string, Queued>>> = {
     admin: new Map(),
@@ -45,6 +46,7 @@ export class AuditOutbox {
     this.#clock = clock;
     this.#admin = admin;
     this.#onSent = onSent;
+    this.#timeout = new StepTimeout(clock, appendLimits);
   }
 
   get size(): number {
@@ -126,7 +128,9 @@ export class AuditOutbox {
     const batch = this.#queued(batchMax).sort((a, b) => a.entry.atMicros - b.entry.atMicros);
     const audit = batch.map(({ entry }) => entry);
     this.#state = "sending";
-    this.#admin({ operation: "audit.append", parameters: {}, audit }, appendTimeoutMs, ({ kind }) => {
+    const attempt = this.#timeout.begin();
+    this.#admin({ operation: "audit.append", parameters: {}, audit }, attempt.limitMs, ({ kind }) => {
+      attempt.end(kind === "ok");
       if (this.#state === "closed") return;
       if (kind === "ok") return this.#onStored(batch, audit);
       this.#cancelSend = this.#clock.after(retryMs, () => this.#send());

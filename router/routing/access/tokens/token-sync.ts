@@ -9,14 +9,14 @@ import {
   tokenReplyCodec,
   tokenRequestCodec,
 } from "#proto";
-import type { Cancel, Clock, Logger } from "#runtime";
+import { type Cancel, type Clock, type Logger, type StepLimits, StepTimeout } from "#runtime";
 import type { Rpc } from "#transport";
 import type { RouteCache } from "../../core/routes/route-cache.ts";
 import type { RateLimits } from "../tenants/rate-limits.ts";
 import { TokenTable } from "./token-table.ts";
 
-/** Above the time for which the leader holds a poll. With `retryMs` it stays well below the 2 s of R83. */
-const timeoutMs = 900;
+/** The first is above the time for which the leader holds a poll, and with `retryMs` below R83's 2 s. */
+const limits = { name: "the poll for tokens", firstMs: 900, maxMs: 4_000 } satisfies StepLimits;
 const retryMs = 200;
 /** How many nodes are asked after each failed poll. */
 const peersMax = 4;
@@ -43,6 +43,7 @@ export class TokenSync {
   readonly #options: TokenSyncOptions;
   /** The node that has responded as the leader, or that was named as the leader. */
   #leader: NodeId | undefined;
+  readonly #timeout: StepTimeout;
   #failures = 0;
   #nextPeer = 0;
   /** When the table was last known to be the leader's. */
@@ -56,6 +57,7 @@ export class TokenSync {
 
   constructor(options: TokenSyncOptions) {
     this.#options = options;
+    this.#timeout = new StepTimeout(options.clock, limits);
     this.table = new TokenTable(options.clock);
     this.table.onChange(() => options.rates.set(this.table.tokens));
     this.#confirmedAtMs = options.clock.nowMs();
@@ -104,8 +106,13 @@ export class TokenSync {
     const uses = table.unreportedUses();
     const wasNamed = this.#leader !== undefined;
     const sentAtMs = clock.nowMs();
-    this.#request(to, tokenMethods.placement, uses, (reply, isCurrent) => {
-      if (isCurrent && reply?.kind === "table") {
+    const attempt = this.#timeout.begin();
+    if (attempt.limitMs > limits.firstMs) this.#askPeersMeanwhile();
+    this.#request(to, tokenMethods.placement, uses, attempt.limitMs, (reply, isCurrent) => {
+      this.#cancel();
+      const isConfirmed = isCurrent && reply?.kind === "table";
+      attempt.end(isConfirmed);
+      if (isConfirmed) {
         // A peer's table confirms nothing: the leader does not wait for a process that it cannot hear.
         table.confirm(sentAtMs - reply.ageMs);
         table.acknowledge(uses);
@@ -124,6 +131,14 @@ export class TokenSync {
     this.#cancel = this.#options.clock.after(retryMs, () => this.#poll());
   }
 
+  /** A lengthened poll may wait for a leader that is cut off, which must not delay a revocation (R83). */
+  #askPeersMeanwhile(): void {
+    this.#cancel = this.#options.clock.after(limits.firstMs, () => {
+      this.#askPeers();
+      this.#askPeersMeanwhile();
+    });
+  }
+
   /** The first attempt, and every other one, goes to the leader that the routes name. */
   #nextMember(): NodeId | undefined {
     const { placementLeader, placementMembers: members } = this.#options.cache;
@@ -140,7 +155,7 @@ export class TokenSync {
     const peers = cache.nodes.filter(({ id }) => id !== self);
     for (let i = 0; i < Math.min(peersMax, peers.length); i++) {
       const peer = peers[this.#nextPeer++ % peers.length];
-      if (peer !== undefined) this.#request(peer.id, tokenMethods.peer, [], () => {});
+      if (peer !== undefined) this.#request(peer.id, tokenMethods.peer, [], limits.maxMs, () => {});
     }
   }
 
@@ -149,6 +164,7 @@ export class TokenSync {
     to: NodeId,
     method: number,
     uses: TokenRequest["uses"],
+    timeoutMs: number,
     done: (reply: TokenReply | undefined, isCurrent: boolean) => void,
   ): void {
     const { clock, logger, rpc } = this.#options;

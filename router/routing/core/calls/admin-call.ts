@@ -12,13 +12,12 @@ import {
   type Outcome,
   tryDecode,
 } from "#proto";
-import { type Cancel, jittered } from "#runtime";
+import { type Cancel, jittered, type StepLimits, StepTimeout } from "#runtime";
 import type { RpcResult } from "#transport";
 import type { Context } from "./call.ts";
 import { callViaRelay } from "./relay.ts";
 
-/** Timeout of one attempt. */
-const attemptMs = 1_500;
+const attemptLimits: StepLimits = { name: "a request to placement", firstMs: 1_500 };
 const backoff: Backoff = { minMs: 20, maxMs: 500 };
 const attemptsMax = 50;
 
@@ -49,6 +48,7 @@ export class AdminCall {
   readonly #deadlineMs: number;
   readonly #done: (outcome: AdminOutcome) => void;
   readonly #isMutation: boolean;
+  readonly #timeout: StepTimeout;
   #attempts = 0;
   #rotation = 0;
   #isInFlight = false;
@@ -73,6 +73,7 @@ export class AdminCall {
     this.#body = adminRequestCodec.encode(this.#isMutation ? withIdempotencyKey(request, context) : request);
     this.#deadlineMs = context.clock.nowMs() + timeoutMs;
     this.#done = done;
+    this.#timeout = new StepTimeout(context.clock, attemptLimits);
   }
 
   start(): void {
@@ -80,7 +81,7 @@ export class AdminCall {
     const leftMs = this.#deadlineMs - clock.nowMs();
     const to = this.#target();
     if (leftMs <= 0 || this.#attempts >= attemptsMax) {
-      this.expire("the placement leader did not respond");
+      this.expire(this.#timeout.explain("the placement leader did not respond"));
       return;
     }
     if (to === undefined) {
@@ -92,12 +93,15 @@ export class AdminCall {
     const node = nodeOf(to);
     const sentAtMs = clock.nowMs();
     this.#isInFlight = true;
-    this.#send(to, Math.min(attemptMs, leftMs), (result) => {
+    const attempt = this.#timeout.begin(leftMs);
+    this.#send(to, attempt.limitMs, (result) => {
       this.#isInFlight = false;
       if (this.#finished) return;
       if (!result.ok && node !== undefined) {
         peers.clearRelay(node);
         peers.recordTimeout(node, sentAtMs);
+        // A silent node is down or cut off. A longer wait would only delay its successor or a relay.
+        if (!peers.isSuspect(node)) attempt.end(false);
       }
       if (result.ok) {
         this.#onResponse(node, result.body);

@@ -234,7 +234,7 @@ export abstract class Call extends ShardCall {
     if (nowMs >= this.deadlineMs) {
       for (let open = this.latest; open !== undefined; open = open.older)
         this.context.peers.recordTimeout(open.node, open.sentAtMs);
-      this.expire("no response before the deadline");
+      this.expire(`no response within ${Math.max(0, Math.round(this.#timeoutMs))} ms`);
       return;
     }
     const route = cache.lookup(this.keyspace, this.key);

@@ -220,7 +220,10 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
         break;
       case "not_leader":
         this.redirected(attempt, result.leader);
-        this.#tryAnother(attempt, "the shard has no known leader");
+        // A hedge is redirected to the leader that already has the request.
+        if (result.leader !== undefined && this.latestTo(result.leader, attempt.route) !== undefined)
+          this.#tryAnother(attempt, "the shard's leader has not responded yet");
+        else this.#tryAnother(attempt, "the shard has no known leader");
         return;
       case "no_replica":
         cache.clearLeader(attempt.shard, attempt.node);

@@ -1,10 +1,10 @@
 import { type AdminRequest, keyspaceListTrustMs } from "#proto";
-import { type Clock, Waiters } from "#runtime";
+import { type Clock, type StepLimits, StepTimeout, Waiters } from "#runtime";
 import type { Admin } from "../calls/admin-call.ts";
 import { type Procedure, wait } from "../procedure.ts";
 
 /** Covers an election of placement's leader. */
-const timeoutMs = 3_000;
+const limits: StepLimits = { name: "the listing of keyspaces", firstMs: 3_000, maxMs: 27_000 };
 const listKeyspaces: AdminRequest = { operation: "keyspaces.list", parameters: {} };
 
 type Listing =
@@ -19,6 +19,7 @@ export class KeyspaceList {
   readonly #clock: Clock;
   readonly #admin: Admin;
   readonly #waiting: Waiters;
+  readonly #timeout: StepTimeout;
   #last: { readonly listing: Listing; trustedUntilMs: number } | undefined;
   #isRequesting = false;
   /** The first call of `distrust` since the last request was sent. */
@@ -28,6 +29,7 @@ export class KeyspaceList {
     this.#clock = clock;
     this.#admin = admin;
     this.#waiting = new Waiters(clock);
+    this.#timeout = new StepTimeout(clock, limits);
   }
 
   /** The last result, if it has every keyspace whose creation was acknowledged before `atMs` (R100). */
@@ -54,7 +56,11 @@ export class KeyspaceList {
     this.#isRequesting = true;
     this.#distrustedAtMs = Number.POSITIVE_INFINITY;
     const sentAtMs = this.#clock.nowMs();
-    this.#admin(listKeyspaces, timeoutMs, (outcome) => {
+    const attempt = this.#timeout.begin();
+    this.#admin(listKeyspaces, attempt.limitMs, (outcome) => {
+      const isLengthened = attempt.end(outcome.kind === "ok");
+      // The callers wait on until their own deadlines, unless placement has said that it is unavailable.
+      if (isLengthened && outcome.kind === "error" && outcome.code === "timeout") return this.#send();
       this.#isRequesting = false;
       if (outcome.kind === "ok") {
         const names = (outcome.body as { items: readonly { name: string }[] }).items.map(({ name }) => name);
@@ -62,7 +68,10 @@ export class KeyspaceList {
         this.#last = { listing: { kind: "listed", names }, trustedUntilMs };
       } else {
         const trustedUntilMs = this.#clock.nowMs() + keyspaceListTrustMs;
-        this.#last = { listing: { kind: "failed", detail: outcome.detail }, trustedUntilMs };
+        this.#last = {
+          listing: { kind: "failed", detail: this.#timeout.explain(outcome.detail) },
+          trustedUntilMs,
+        };
       }
       this.#waiting.release();
     });

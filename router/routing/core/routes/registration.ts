@@ -9,13 +9,13 @@ import {
   supportedClusterVersion,
   type VersionedSettings,
 } from "#proto";
-import type { Cancel, Clock, Logger, Random } from "#runtime";
+import { type Cancel, type Clock, type Logger, type Random, type StepLimits, StepTimeout } from "#runtime";
 import type { Rpc } from "#transport";
 import type { RouteCache } from "./route-cache.ts";
 
 /** Placement forgets a router that misses a few of these intervals. */
 const intervalMs = 2_000;
-const timeoutMs = 1_000;
+const limits: StepLimits = { name: "the registration", firstMs: 1_000, maxMs: 3_000 };
 
 export interface RegistrationOptions {
   readonly clock: Clock;
@@ -35,6 +35,7 @@ export interface RegistrationOptions {
  */
 export class Registration {
   readonly #options: RegistrationOptions;
+  readonly #timeout: StepTimeout;
   #settingsVersion = 0;
   #rotation = 0;
   #closed = false;
@@ -45,6 +46,7 @@ export class Registration {
 
   constructor(options: RegistrationOptions) {
     this.#options = options;
+    this.#timeout = new StepTimeout(options.clock, limits);
   }
 
   start(): void {
@@ -71,10 +73,12 @@ export class Registration {
       supports: supportedClusterVersion,
     });
     this.#isInFlight = true;
-    rpc.call(to, placementMethods.register, request, timeoutMs, (result) => {
+    const attempt = this.#timeout.begin();
+    rpc.call(to, placementMethods.register, request, attempt.limitMs, (result) => {
       this.#isInFlight = false;
       if (this.#closed) return;
       const isAccepted = result.ok && this.#handleResponse(result.body);
+      attempt.end(isAccepted);
       this.#schedule(isAccepted ? (this.#again ? 0 : intervalMs) : this.#tryNextMember());
     });
   }

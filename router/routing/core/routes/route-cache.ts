@@ -17,10 +17,10 @@ import {
   routeDeltaCodec,
   type ShardDescriptor,
 } from "#proto";
-import { type Cancel, type Clock, jittered, type Logger, type Random, Waiters } from "#runtime";
+import { type Cancel, type Clock, jittered, type Logger, type Random, StepTimeout, Waiters } from "#runtime";
 import type { Rpc, Sender } from "#transport";
 import { hasReplicaOn, type KeyspaceRoutes, type RouteEntry, RouteMap } from "./route-map.ts";
-import { type Fetched, fetchRoutePages, pageOf, pageTimeoutMs, serveRoutePages } from "./route-pages.ts";
+import { type Fetched, fetchRoutePages, pageLimits, pageOf, serveRoutePages } from "./route-pages.ts";
 
 /** The delay after a failed fetch. */
 const fetchBackoff: Backoff = { minMs: 50, maxMs: 1_000 };
@@ -87,12 +87,14 @@ export class RouteCache {
   #cancelFetch: Cancel = () => {};
   #cancelRefresh: Cancel = () => {};
   readonly #waiting: Waiters;
+  readonly #pageTimeout: StepTimeout;
   readonly #changeListeners: (() => void)[] = [];
   readonly #leaderListeners: ((shard: GroupId) => void)[] = [];
 
   constructor(options: RouteCacheOptions) {
     this.#options = options;
     this.#waiting = new Waiters(options.clock);
+    this.#pageTimeout = new StepTimeout(options.clock, pageLimits);
   }
 
   /** Fetches the table until that succeeds, and periodically afterwards. */
@@ -313,7 +315,7 @@ export class RouteCache {
   }
 
   /** Calls `done` after the next fetch, whether or not it succeeds, and at the latest after `timeoutMs`. */
-  afterRefresh(done: () => void, timeoutMs: number = 2 * pageTimeoutMs): void {
+  afterRefresh(done: () => void, timeoutMs: number = 2 * pageLimits.firstMs): void {
     this.#waiting.add(Math.max(0, timeoutMs), done);
     this.refresh();
   }
@@ -343,7 +345,7 @@ export class RouteCache {
       if (isFromLeader && this.#verifiedTerm !== this.#version.term) return noRouteVersion;
       return this.keyspaces().every(({ isWhole }) => isWhole) ? this.#version : noRouteVersion;
     };
-    fetchRoutePages(this.#options.rpc, to, known, (fetched) => {
+    fetchRoutePages(this.#options.rpc, to, this.#pageTimeout, known, (fetched) => {
       if (this.#closed) return;
       if (isFromLeader && fetched.kind === "table" && fetched.table.placementLeader === nodeOf(to))
         this.#verifiedTerm = fetched.table.version.term;

@@ -18,10 +18,11 @@ import {
   smallTableRoutesMax,
   tryDecode,
 } from "#proto";
+import { type StepLimits, type StepTimeout } from "#runtime";
 import type { Rpc } from "#transport";
 import type { RouteMap } from "./route-map.ts";
 
-export const pageTimeoutMs = 1_000;
+export const pageLimits: StepLimits = { name: "a page of the route table", firstMs: 1_000, maxMs: 3_000 };
 /** A fetch fails after this many pages, which hold millions of routes. */
 const pagesMax = 4_096;
 const firstPosition: RoutePosition = { keyspace: 0, key: noBytes };
@@ -80,6 +81,7 @@ export type Fetched =
 export function fetchRoutePages(
   rpc: Pick<Rpc, "call">,
   to: Address,
+  timeout: StepTimeout,
   known: () => RouteVersion,
   done: (fetched: Fetched) => void,
 ): void {
@@ -94,7 +96,9 @@ export function fetchRoutePages(
   };
   const request = (from: RoutePosition): void => {
     const body = routeRequestCodec.encode({ known: known(), from });
-    rpc.call(to, routesMethod, body, pageTimeoutMs, (result) => {
+    const attempt = timeout.begin();
+    rpc.call(to, routesMethod, body, attempt.limitMs, (result) => {
+      attempt.end(result.ok);
       if (!result.ok) return done({ kind: "failed" });
       const page = tryDecode(routePageCodec.decode, result.body, (error) =>
         done({ kind: "malformed", error }),

@@ -18,6 +18,7 @@ import {
   purgeMethod,
   readPurgeResponse,
 } from "#proto";
+import { type StepLimits, StepTimeout } from "#runtime";
 import { fenceFailure } from "../../core/admission/standby-gate.ts";
 import type { Attempt, Context } from "../../core/calls/call.ts";
 import { ReplicaReadCall } from "../../core/calls/replica-read-call.ts";
@@ -27,9 +28,12 @@ import { encodedRange, laterKey } from "../../core/routes/key-ranges.ts";
 import { encodedIn, type KeyRange, type KeyspaceRoutes } from "../../core/routes/route-map.ts";
 
 /** A call never repeats its request to the same node, so a new call replaces a lost one after this long. */
-const callMsMax = 2_000;
-/** A follower that takes longer keeps the values until it has caught up. */
-const followerWaitMs = 500;
+const sliceLimits: StepLimits = { name: "a slice of the purge", firstMs: 2_000 };
+/**
+ * A follower gets this long, or twice the time of the slice, which shows how slow the shard is. One that
+ * takes longer keeps the values until it has caught up.
+ */
+const followerWaitMsMin = 500;
 
 export interface PurgeIntent {
   readonly keyspace: string;
@@ -66,19 +70,27 @@ export function* purge(
   // `from` comes from a client's cursor, which must not reach other keys.
   let start = laterKey(from, span.start);
   let untilMicros = equalBytes(start, from) ? earlierMicros : undefined;
+  const timeout = new StepTimeout(context.clock, sliceLimits);
   for (let hasProgress = false; ;) {
     const fenced = fenceFailure(context.cache);
     if (fenced !== undefined) return hasProgress ? { kind: "purged", rest: start, untilMicros } : fenced;
     const slice = { span: { ...span, start }, inSlots, untilMicros };
+    const availableMs = leftMs();
+    const attempt = timeout.begin(availableMs);
     const response = yield* wait<PurgeResponse | Failure>((done) => {
-      new PurgeCall(context, keyspace, slice, Math.min(leftMs(), callMsMax), done).advance();
+      new PurgeCall(context, keyspace, slice, attempt.limitMs, done).advance();
     });
+    attempt.end(!isFailure(response));
     if (!isFailure(response)) {
       const { rest } = response;
       const { cache } = context;
+      const followerWaitMs = Math.max(
+        followerWaitMsMin,
+        Math.min(2 * (availableMs - leftMs()), leftMs() / 4),
+      );
       // A slow follower delays a purge once for each shard, and not once for each slice.
       if (rest === undefined || cache.lookup(keyspace, rest) !== cache.lookup(keyspace, start))
-        yield* awaitReplicas(context, keyspace, start);
+        yield* awaitReplicas(context, keyspace, start, Math.floor(followerWaitMs));
       // The shard's clock is past the key's delete, and so past every version that must be erased.
       const isWithinKey = rest !== undefined && equalBytes(rest, start);
       untilMicros = isWithinKey ? (untilMicros ?? response.clockMicros) : undefined;
@@ -96,7 +108,12 @@ export function* purge(
  * Waits until the replicas of a key's shard have applied what is committed. A follower serves watches and
  * reads of the past without its leader, and would return the purged values meanwhile (R120).
  */
-function* awaitReplicas(context: Context, keyspace: KeyspaceRoutes, key: Uint8Array): Procedure<void> {
+function* awaitReplicas(
+  context: Context,
+  keyspace: KeyspaceRoutes,
+  key: Uint8Array,
+  followerWaitMs: number,
+): Procedure<void> {
   const route = context.cache.lookup(keyspace, key);
   if (route === undefined) return;
   const { shard, leader } = route;

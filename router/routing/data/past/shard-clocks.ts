@@ -1,4 +1,5 @@
 import { keyAfter } from "#proto";
+import { type StepLimits, StepTimeout } from "#runtime";
 import type { Context, ShardClocks } from "../../core/calls/call.ts";
 import type { PageOutcome } from "../../core/outcome.ts";
 import { all, type Procedure, run, sleep, wait } from "../../core/procedure.ts";
@@ -6,7 +7,7 @@ import type { KeyspaceRoutes, RouteEntry } from "../../core/routes/route-map.ts"
 import { PageCall } from "../scan/page-call.ts";
 
 const probesMax = 32;
-const probeTimeoutMs = 1_000;
+const probeLimits: StepLimits = { name: "the read of a shard's clock", firstMs: 1_000, maxMs: 9_000 };
 /** The pause between two surveys, so that requests with a wrong time cannot keep all shards busy. */
 const pauseMs = 250;
 const spec = { consistency: "linearizable", reverse: false, keysOnly: true } as const;
@@ -49,19 +50,24 @@ export class ObservedClocks implements ShardClocks {
   }
 
   /**
-   * Every response records its shard's clock in the route. It stops at a failure, which bounds a survey of
-   * shards that are down, and ends one in a router that closes.
+   * Every response records its shard's clock in the route. It stops at a failure other than slowness, which
+   * bounds a survey of shards that are down, and ends one in a router that closes.
    */
   *#probe(shards: { readonly keyspace: KeyspaceRoutes; readonly route: RouteEntry }[]): Procedure {
     const context = this.#context();
+    const timeout = new StepTimeout(context.clock, probeLimits);
     for (let next = shards.pop(); next !== undefined; next = shards.pop()) {
       const { keyspace, route } = next;
       const { start } = route.shard;
       const page = { start, end: keyAfter(start), limit: 1, maxBytes: 1, strict: true };
+      const attempt = timeout.begin();
       const outcome = yield* wait<PageOutcome>((done) =>
-        new PageCall(context, keyspace, spec, page, probeTimeoutMs, done).advance(),
+        new PageCall(context, keyspace, spec, page, attempt.limitMs, done).advance(),
       );
-      if (outcome.kind === "failed") return;
+      if (outcome.kind !== "failed") continue;
+      const isSlow = outcome.unavailableShard === undefined && attempt.end(false);
+      if (!isSlow) return;
+      shards.push(next);
     }
   }
 }

@@ -9,10 +9,11 @@ import {
   readScanResponse,
   type ScannedRow,
 } from "#proto";
+import { type StepLimits, StepTimeout } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
 
 /** Timeout after which the same page is requested again. */
-const attemptMs = 1_500;
+const pageLimits: StepLimits = { name: "a page of the dump", firstMs: 1_500 };
 const pauseMs = 100;
 
 type DumpContext = Pick<Context, "clock" | "logger" | "rpc" | "stats">;
@@ -27,12 +28,14 @@ export class DumpReader {
   readonly #context: DumpContext;
   readonly #node: NodeId;
   readonly #view: number;
+  readonly #timeout: StepTimeout;
   #page = 0;
 
   constructor(context: DumpContext, node: NodeId, dump: number) {
     this.#context = context;
     this.#node = node;
     this.#view = dump;
+    this.#timeout = new StepTimeout(context.clock, pageLimits);
   }
 
   /** Reads the next page. Calls must not overlap. `done` is called once, and never synchronously. */
@@ -40,22 +43,26 @@ export class DumpReader {
     const { clock, rpc } = this.#context;
     const body = dumpPageRequestCodec.encode({ view: this.#view, page: this.#page });
     const endMs = clock.nowMs() + dumpIdleMs / 2;
-    const send = (): void =>
-      rpc.call(addressOf(this.#node), dumpMethods.next, body, attemptMs, (response) => {
+    const send = (): void => {
+      const attempt = this.#timeout.begin(Math.max(pageLimits.firstMs, endMs - clock.nowMs()));
+      rpc.call(addressOf(this.#node), dumpMethods.next, body, attempt.limitMs, (response) => {
+        attempt.end(response.ok);
         if (!response.ok) {
-          if (clock.nowMs() >= endMs) done({ kind: "gone", detail: "the replica stopped responding" });
+          const detail = this.#timeout.explain("the replica stopped responding");
+          if (clock.nowMs() >= endMs) done({ kind: "gone", detail });
           else clock.after(pauseMs, send);
           return;
         }
         done(this.#read(response.body));
       });
+    };
     send();
   }
 
   /** Releases the dump without reading the remaining pages. */
   close(): void {
     const body = dumpPageRequestCodec.encode({ view: this.#view });
-    this.#context.rpc.call(addressOf(this.#node), dumpMethods.next, body, attemptMs, () => {});
+    this.#context.rpc.call(addressOf(this.#node), dumpMethods.next, body, pageLimits.firstMs, () => {});
   }
 
   #read(body: Uint8Array): DumpPage {

@@ -9,6 +9,7 @@ import {
   rangesOverlap,
   readCutResponse,
 } from "#proto";
+import { type StepLimits, StepTimeout } from "#runtime";
 import type { Attempt, Context } from "../../core/calls/call.ts";
 import type { Requested, Requester } from "../../core/calls/in-flight.ts";
 import { ReplicaReadCall } from "../../core/calls/replica-read-call.ts";
@@ -17,7 +18,7 @@ import { divideByShard, encodedRange } from "../../core/routes/key-ranges.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
 
 /** A call never repeats its request to the same node, so a new call replaces a lost one after this long. */
-const callMsMax = 1_000;
+const callLimits: StepLimits = { name: "a request to a shard's leader", firstMs: 1_000 };
 
 /** A range of encoded keys, usually those of one shard. */
 export interface Span extends KeyRange {
@@ -40,6 +41,8 @@ export type FanOutOutcome = { readonly kind: "served"; readonly results: readonl
 
 export interface FanOutOptions extends Requested {
   readonly deadlineMs: number;
+  /** The first limit of each call, if the steps are known to be slow. */
+  readonly slowMs?: number | undefined;
   /** Finishes at the first void result, which is then the last of the results. */
   readonly stopsIfVoid: boolean;
   /** Whether the router is shutting down. */
@@ -60,7 +63,7 @@ export function spansOf(keyspace: KeyspaceRoutes, range: KeyRange): Span[] {
 export function fanOut(
   context: Context,
   steps: readonly SpanStep[],
-  { deadlineMs, stopsIfVoid, isClosed, requester }: FanOutOptions,
+  { deadlineMs, slowMs = 0, stopsIfVoid, isClosed, requester }: FanOutOptions,
   done: (outcome: FanOutOutcome) => void,
 ): void {
   const calls = new Set<CutCall>();
@@ -72,14 +75,20 @@ export function fanOut(
     calls.clear();
     done(outcome);
   };
-  const create = ({ span, step }: SpanStep): CutCall => {
-    const hasAllTime = leftMs() <= callMsMax;
-    const call = new CutCall(context, span, step, Math.min(leftMs(), callMsMax), requester, (response) => {
+  const create = (
+    { span, step }: SpanStep,
+    timeout = new StepTimeout(context.clock, callLimits),
+  ): CutCall => {
+    const availableMs = leftMs();
+    const attempt = timeout.begin(availableMs, Math.max(callLimits.firstMs, slowMs));
+    const hasAllTime = attempt.limitMs === availableMs;
+    const call = new CutCall(context, span, step, attempt.limitMs, requester, (response) => {
       calls.delete(call);
       if (!("end" in response)) {
+        attempt.end(false);
         // A new call would time out at once too.
         if (hasAllTime && response.isOutOfTime === true) return finish(response);
-        return onFailure({ span, step }, response);
+        return onFailure({ span, step }, timeout, response);
       }
       const { end, result } = response;
       const isShort = end.length > 0 && rangesOverlap(end, noBytes, span.start, span.end);
@@ -91,14 +100,14 @@ export function fanOut(
     calls.add(call);
     return call;
   };
-  const onFailure = (failed: SpanStep, failure: Failure): void => {
+  const onFailure = (failed: SpanStep, timeout: StepTimeout, failure: Failure): void => {
     if (leftMs() <= 0 || isClosed()) return finish(failure);
-    if (failure.isOverWaitBudget !== true) return create(failed).advance();
+    if (failure.isOverWaitBudget !== true) return create(failed, timeout).advance();
     // The other shards still take the step, or they would keep a snapshot that is being closed (R111).
     overBudget = failure;
     if (calls.size === 0) finish(failure);
   };
-  for (const call of steps.map(create)) call.advance();
+  for (const call of steps.map((step) => create(step))) call.advance();
 }
 
 /** Takes one step at the leader of the shard that holds the start of a span. */

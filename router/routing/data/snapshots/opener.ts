@@ -1,12 +1,20 @@
 import type { Code, CutCount, CutOwnership, CutStep, CutTtl, GroupId } from "#proto";
-import type { Cancel } from "#runtime";
+import { type Cancel, type StepTimeout } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
 import type { Requester } from "../../core/calls/in-flight.ts";
 import { type Failure, failureOf } from "../../core/outcome.ts";
 import { type Procedure, run, wait } from "../../core/procedure.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import { cutNameOf, encodeSnapshotId, newNonce } from "../../core/routes/snapshot-id.ts";
-import { type FanOutOutcome, fanOut, type Span, type SpanResult, type SpanStep, spansOf } from "./fan-out.ts";
+import {
+  type FanOutOptions,
+  type FanOutOutcome,
+  fanOut,
+  type Span,
+  type SpanResult,
+  type SpanStep,
+  spansOf,
+} from "./fan-out.ts";
 
 export type OpenOutcome =
   /** `expiresMs` is wall clock in ms since 1970. */
@@ -38,6 +46,8 @@ export interface OpenerOptions {
   readonly keyspaces: readonly KeyspaceRoutes[];
   readonly range: KeyRange;
   readonly ownership: CutOwnership;
+  /** The limit of a barrier's drain and of its hold. */
+  readonly stepTimeout: StepTimeout;
   readonly isClosed: () => boolean;
   /** Called once, after the last caller has its outcome. The opener then takes no more callers. */
   readonly onIdle: () => void;
@@ -60,7 +70,8 @@ export class SnapshotOpener {
   readonly #callers = new Set<Caller>();
   #isRunning = false;
   #cancelWait: Cancel | undefined;
-  #lastError = "a shard's leader is not responding";
+  /** Why the last barrier has failed. */
+  #lastError: string | undefined;
 
   constructor(context: Context, options: OpenerOptions) {
     this.#context = context;
@@ -69,13 +80,11 @@ export class SnapshotOpener {
 
   add(ttlMs: number, timeoutMs: number, done: Caller["done"]): void {
     const { clock } = this.#context;
-    const cancelTimer = clock.after(timeoutMs, () =>
-      this.#fail(
-        [caller],
-        "unavailable",
-        `the snapshot was not opened before the deadline: ${this.#lastError}`,
-      ),
-    );
+    const cancelTimer = clock.after(timeoutMs, () => {
+      const cause = this.#options.stepTimeout.explain(this.#lastError ?? "the shards are slow to respond");
+      const detail = `the snapshot was not opened within the timeout of ${Math.max(0, Math.round(timeoutMs))} ms: ${cause}`;
+      this.#fail([caller], "unavailable", detail);
+    });
     const caller: Caller = { ttlMs, deadlineMs: clock.nowMs() + timeoutMs, cancelTimer, done };
     this.#callers.add(caller);
     if (this.#isRunning) return;
@@ -100,7 +109,7 @@ export class SnapshotOpener {
       const spans = this.#spans();
       const callers = [...this.#callers];
       const probe = { kind: "probe", shards: spans.length, ...ownership } as const;
-      const results = yield* this.#take(each(spans, probe), this.#leftMs(), neverWaits);
+      const results = yield* this.#take(each(spans, probe), this.#leftMs(), { requester: neverWaits });
       const probed = results?.flatMap(({ result }) => (result.kind === "probed" ? [result] : [])) ?? [];
       const fullest = fullestOf(probed);
       if (results === undefined) yield* this.#sleep(retryMs);
@@ -117,20 +126,30 @@ export class SnapshotOpener {
     }
   }
 
-  *#runBarrier(stepMs: number): Procedure {
+  /** @param firstMs - the leaders' own limit of a step */
+  *#runBarrier(firstMs: number): Procedure {
     const barrier = this.#context.random.hex(8);
     const spans = this.#spans();
-    const drained = yield* this.#take(each(spans, { kind: "drain", barrier, shards: spans.length }), stepMs);
+    const attempt = this.#options.stepTimeout.begin(Number.POSITIVE_INFINITY, firstMs);
+    const stepMs = attempt.limitMs;
+    const slowMs = stepMs > firstMs ? stepMs : undefined;
+    const drain = { kind: "drain", barrier, shards: spans.length, stepMs: slowMs } as const;
+    // A long pause ends with its callers, or the shards would still rest when they try again.
+    const limitMs = (): number => Math.min(stepMs, Math.max(firstMs, this.#leftMs()));
+    const drained = yield* this.#take(each(spans, drain), limitMs(), { slowMs });
     const hold = { kind: "hold", barrier, ...this.#options.ownership } as const;
     const holds = drained?.map(({ span }): SpanStep => ({ span, step: hold }));
-    const held = holds && (yield* this.#take(holds, stepMs));
-    if (held !== undefined && (yield* this.#release(barrier, held))) return;
+    const held = holds && (yield* this.#take(holds, limitMs(), { slowMs }));
+    const isOpen = held !== undefined && (yield* this.#release(barrier, held, slowMs));
+    // A barrier that only its callers have given up says nothing about the limit.
+    if (isOpen || held === undefined || this.#callers.size > 0) attempt.end(isOpen);
+    if (isOpen) return;
     this.#cleanUp({ kind: "cancel", barrier });
     yield* this.#sleep(retryMs);
   }
 
   /** @returns whether every shard has opened the cuts */
-  *#release(barrier: string, results: readonly SpanResult[]): Procedure<boolean> {
+  *#release(barrier: string, results: readonly SpanResult[], slowMs: number | undefined): Procedure<boolean> {
     const held = results.flatMap(({ span, result }) => (result.kind === "held" ? [{ span, ...result }] : []));
     const fullest = fullestOf(held);
     const waiting = [...this.#callers];
@@ -142,7 +161,7 @@ export class SnapshotOpener {
     const steps = held.map(
       ({ span, heldMicros }): SpanStep => ({ span, step: { kind: "release", barrier, heldMicros, cuts } }),
     );
-    const isReleased = (yield* this.#take(steps, this.#leftMs())) !== undefined;
+    const isReleased = (yield* this.#take(steps, this.#leftMs(), { slowMs })) !== undefined;
     // Some shards may have the cuts of a failed barrier, and all have those of a caller that has timed out.
     const unused = snapshots.filter(({ caller }) => !isReleased || !this.#callers.has(caller));
     if (unused.length > 0) this.#cleanUp({ kind: "close", names: unused.map(({ cut }) => cut.name) });
@@ -182,10 +201,10 @@ export class SnapshotOpener {
   *#take(
     steps: readonly SpanStep[],
     timeoutMs: number,
-    requester?: Requester,
+    more: Pick<FanOutOptions, "requester" | "slowMs">,
   ): Procedure<readonly SpanResult[] | undefined> {
     const deadlineMs = this.#context.clock.nowMs() + timeoutMs;
-    const options = { deadlineMs, stopsIfVoid: true, isClosed: this.#options.isClosed, requester };
+    const options = { deadlineMs, stopsIfVoid: true, isClosed: this.#options.isClosed, ...more };
     const outcome = yield* wait<FanOutOutcome>((done) => fanOut(this.#context, steps, options, done));
     const last = outcome.kind === "served" ? outcome.results.at(-1)?.result : undefined;
     if (outcome.kind === "failed") this.#onFailure(outcome);

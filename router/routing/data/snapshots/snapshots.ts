@@ -1,4 +1,5 @@
 import {
+  barrierStepMsMax,
   type Code,
   type CutOwnership,
   type CutStep,
@@ -8,6 +9,7 @@ import {
   snapshotTtlMsMax,
   systemKeyspace,
 } from "#proto";
+import { type StepLimits, StepTimeout } from "#runtime";
 import type { LoadGate } from "../../core/admission/load-gate.ts";
 import { awaitShards } from "../../core/calls/await-shard.ts";
 import type { Context, ShardAddress } from "../../core/calls/call.ts";
@@ -63,6 +65,9 @@ interface Admitted {
 
 type Results = Procedure<readonly SpanResult[]>;
 
+/** The leaders set the first limit, by `snapshot_pause_ms`. */
+const barrierLimits: StepLimits = { name: "the pause of the shards", firstMs: 0, maxMs: barrierStepMsMax };
+
 const malformed = "this is not the id of a snapshot";
 
 /**
@@ -74,10 +79,13 @@ export class Snapshots {
   readonly #options: SnapshotsOptions;
   /** The opener of each scope. */
   readonly #openers = new Map<string, SnapshotOpener>();
+  /** All openers share it, so a caller that repeats its request does not begin with the first limit again. */
+  readonly #stepTimeout: StepTimeout;
 
   constructor(context: Context, options: SnapshotsOptions) {
     this.#context = context;
     this.#options = options;
+    this.#stepTimeout = new StepTimeout(context.clock, barrierLimits);
   }
 
   /** The snapshot shows the state at an instant between this call and `done`. */
@@ -222,8 +230,8 @@ export class Snapshots {
     const scope = `${keyspaces.map(({ descriptor }) => descriptor.id)} ${hexOf(range.start)} ${hexOf(range.end)} ${ownership.backupOf} ${ownership.owner}`;
     return this.#openers.getOrInsertComputed(scope, () => {
       const onIdle = (): void => void this.#openers.delete(scope);
-      const isClosed = this.#isClosed;
-      return new SnapshotOpener(this.#context, { keyspaces, range, ownership, isClosed, onIdle });
+      const shared = { stepTimeout: this.#stepTimeout, isClosed: this.#isClosed };
+      return new SnapshotOpener(this.#context, { keyspaces, range, ownership, onIdle, ...shared });
     });
   }
 

@@ -31,13 +31,19 @@ export type LeaseReads = Pick<Calls, "read" | "keyspaces">;
 /** The calls of one procedure, which share a deadline. A failed call throws `ProcedureFailure`. */
 export class Calls {
   readonly backend: LeaseBackend;
+  readonly #startMs: number;
   readonly #deadlineMs: number;
   readonly #requester: Requester | undefined;
 
   constructor(backend: LeaseBackend, timeoutMs: number, requester?: Requester) {
     this.#requester = requester;
     this.backend = backend;
-    this.#deadlineMs = backend.clock.nowMs() + timeoutMs;
+    this.#startMs = backend.clock.nowMs();
+    this.#deadlineMs = this.#startMs + timeoutMs;
+  }
+
+  get elapsedMs(): number {
+    return this.backend.clock.nowMs() - this.#startMs;
   }
 
   /** The time until the deadline; 0 after it. */

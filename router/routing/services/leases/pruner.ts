@@ -1,5 +1,13 @@
-import { decodeMember, encodeMember, type LeaseId, type LeaseMember, latin1Of, leaseRowKey } from "#proto";
-import { invariant } from "#runtime";
+import {
+  decodeMember,
+  encodeMember,
+  type LeaseId,
+  type LeaseMember,
+  latin1Of,
+  leaseRowKey,
+  type TxnResult,
+} from "#proto";
+import { invariant, type StepLimits, StepTimeout } from "#runtime";
 import {
   all,
   attempt,
@@ -8,6 +16,7 @@ import {
   type Procedure,
   ProcedureFailure,
   run,
+  timed,
 } from "../../core/procedure.ts";
 import { Calls, type LeaseBackend, type LeaseReads } from "./calls.ts";
 import { type CheckedMember, checkMember, readMembers } from "./members.ts";
@@ -24,8 +33,8 @@ type Request = { readonly lease: LeaseId } & (
 const runningMax = 64;
 /** Reported members that wait. Further reports are dropped, which only leaves their keys listed. */
 const reportsMax = 65_536;
-const readTimeoutMs = 1_000;
-const writeTimeoutMs = 2_000;
+const readLimits: StepLimits = { name: "a read of the pruning", firstMs: 1_000, maxMs: 9_000 };
+const writeLimits: StepLimits = { name: "the write of the pruning", firstMs: 2_000, maxMs: 18_000 };
 /** A removal fails if one of its keys is attached again meanwhile, and is then repeated with the others. */
 const triesMax = 3;
 
@@ -33,12 +42,14 @@ const triesMax = 3;
 export class Pruner {
   readonly #backend: LeaseBackend;
   readonly #reads: LeaseReads;
+  readonly #writeTimeout: StepTimeout;
   readonly #queues: Readonly<Record<Request["kind"], NamedQueues<Request>>>;
   #reports = 0;
 
   constructor(backend: LeaseBackend, reads: SharedReads) {
     this.#backend = backend;
-    this.#reads = reads.within(readTimeoutMs);
+    this.#reads = lengthening(reads, new StepTimeout(backend.clock, readLimits));
+    this.#writeTimeout = new StepTimeout(backend.clock, writeLimits);
     const queues = (): NamedQueues<Request> =>
       new NamedQueues(backend.clock, {
         perQueueMax: 1,
@@ -95,8 +106,9 @@ export class Pruner {
             ({ kind: "revision", key, revision: list.revision } as const),
       );
       const ops = [{ kind: "members", key, add: [], remove: removed.map(encodeMember) } as const];
-      const calls = new Calls(this.#backend, writeTimeoutMs);
-      const result = yield* attempt(calls.execute({ if: conditions, then: ops }));
+      const write = (limitMs: number): Procedure<TxnResult> =>
+        new Calls(this.#backend, limitMs).execute({ if: conditions, then: ops });
+      const result = yield* attempt(timed(this.#writeTimeout, write));
       if (isFailure(result) && result.code === "request_too_large" && removed.length > 1)
         return yield* this.#pruneInHalves(lease, removed);
       if (orFail(result).succeeded) return;
@@ -120,4 +132,11 @@ export class Pruner {
       throw error;
     }
   }
+}
+
+function lengthening(reads: SharedReads, timeout: StepTimeout): LeaseReads {
+  return {
+    read: (key, keyspace) => timed(timeout, (limitMs) => reads.within(limitMs).read(key, keyspace)),
+    keyspaces: () => timed(timeout, (limitMs) => reads.within(limitMs).keyspaces()),
+  };
 }

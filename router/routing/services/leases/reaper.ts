@@ -1,5 +1,5 @@
 import { decodeMember, encodeMember, equalBytes, type LeaseId, type LeaseMember, leaseRowKey } from "#proto";
-import { type Cancel, invariant } from "#runtime";
+import { type Cancel, invariant, type StepLimits, StepTimeout } from "#runtime";
 import type { Failure } from "../../core/outcome.ts";
 import { type Procedure, rejection, run, wait } from "../../core/procedure.ts";
 import { Calls, type LeaseBackend } from "./calls.ts";
@@ -18,8 +18,9 @@ const listDelayMs = 3_000;
 /** While more leases of a burst are being read, a shard's next transaction waits this long for them. */
 const gatherMs = 100;
 /** The timeout of each call. The first is short, because other leases may share its queue or transaction. */
-const firstTimeoutMs = 1_000;
-const laterTimeoutMs = 3_000;
+const callLimits: StepLimits = { name: "a step of the cleanup", firstMs: 1_000, maxMs: 27_000 };
+/** The timeout of a list's deletion. After a failure the lease is cleaned again. */
+const listTimeoutMs = 3_000;
 /** Limits of the attempts in progress: those that read their list, and the memory of all. */
 const openingMax = 256;
 const openBytesMax = 32 * 2 ** 20;
@@ -42,6 +43,9 @@ interface Cleanup {
   /** What shards have reported. A reported lease is retried without a waiter too. `ended` is final (R61). */
   report: "none" | "suspected" | "ended";
   leasesPerTxn: number;
+  readonly timeout: StepTimeout;
+  /** Replaces the first limit of the timeout. */
+  firstMs?: number;
   lastFailure?: Failure;
 }
 
@@ -107,19 +111,24 @@ export class Reaper {
     if (cleanup.report !== "ended") cleanup.report = end === "suspected" ? end : "ended";
   }
 
-  /** Deletes the keys of an ended lease. `done` receives a failure if they may remain after the timeout. */
-  clean(lease: LeaseId, timeoutMs: number, done: (failure?: Failure) => void): void {
+  /**
+   * Deletes the keys of an ended lease. `done` receives a failure if they may remain after the timeout.
+   * @param stepMs - how long the caller expects a step to take. A shorter limit would only waste its time.
+   */
+  clean(lease: LeaseId, timeoutMs: number, done: (failure?: Failure) => void, stepMs = 0): void {
     if (this.#isClosed) return done(shuttingDown());
     const cleanup = this.#cleanupOf(lease);
+    cleanup.firstMs = Math.max(callLimits.firstMs, stepMs);
     this.#queueIfNew(cleanup);
     const end = (failure?: Failure): void => {
       cancel();
       cleanup.waiters.delete(end);
       done(failure);
     };
-    const cancel = this.#backend.clock.after(timeoutMs, () =>
-      end(cleanup.lastFailure ?? rejection("unavailable", "the deadline has passed").failure),
-    );
+    const cancel = this.#backend.clock.after(timeoutMs, () => {
+      const failure = cleanup.lastFailure ?? rejection("unavailable", "the deadline has passed").failure;
+      end({ ...failure, detail: cleanup.timeout.explain(failure.detail) });
+    });
     cleanup.waiters.add(end);
   }
 
@@ -134,7 +143,15 @@ export class Reaper {
     if (known?.phase === "attempting") known.phase = "repeated";
     if (known !== undefined) return known;
     const leasesPerTxn = leasesPerTxnMax;
-    const cleanup: Cleanup = { lease, waiters: new Set(), phase: "new", report: "none", leasesPerTxn };
+    const timeout = new StepTimeout(this.#backend.clock, callLimits);
+    const cleanup: Cleanup = {
+      lease,
+      waiters: new Set(),
+      phase: "new",
+      report: "none",
+      leasesPerTxn,
+      timeout,
+    };
     this.#cleanups.set(lease, cleanup);
     return cleanup;
   }
@@ -150,7 +167,9 @@ export class Reaper {
     if (this.#isClosed) return release();
     invariant(cleanup.phase === "waiting", "a router makes one attempt at a time to clean a lease");
     cleanup.phase = "attempting";
-    run(this.#attempt(cleanup, release), (outcome) => {
+    const attempt = cleanup.timeout.begin(Number.POSITIVE_INFINITY, cleanup.firstMs);
+    run(this.#attempt(cleanup, attempt.limitMs, release), (outcome) => {
+      if (outcome.kind === "failed") attempt.end(false);
       this.#releasePlaces();
       if (this.#isClosed) return;
       const isRepeated = cleanup.phase === "repeated";
@@ -166,9 +185,12 @@ export class Reaper {
     if (this.#openBytes < openBytesMax) for (const release of this.#places.splice(0)) release();
   }
 
-  *#attempt(cleanup: Cleanup, release: () => void): Procedure<DeletionOutcome | { readonly kind: "alive" }> {
+  *#attempt(
+    cleanup: Cleanup,
+    timeoutMs: number,
+    release: () => void,
+  ): Procedure<DeletionOutcome | { readonly kind: "alive" }> {
     const { lease, lastFailure } = cleanup;
-    const timeoutMs = lastFailure === undefined ? firstTimeoutMs : laterTimeoutMs;
     const reads = this.#reads.within(timeoutMs);
     let list: MemberList | undefined;
     this.#opening += 1;
@@ -217,7 +239,7 @@ export class Reaper {
     const done = ({ kind }: DeletionOutcome): void => {
       if (kind !== "deleted") this.add(lease);
     };
-    const limits = { leasesMax: leasesPerTxnMax, timeoutMs: laterTimeoutMs };
+    const limits = { leasesMax: leasesPerTxnMax, timeoutMs: listTimeoutMs };
     this.#deletions.add({ lease, keys: [], lockDelayMs: 0, withList: true, ...limits, done });
   }
 
@@ -232,7 +254,9 @@ export class Reaper {
   }
 
   #probe(cleanup: Cleanup, member: LeaseMember, release: () => void): void {
-    run(readIfListed(new Calls(this.#backend, laterTimeoutMs), cleanup.lease, member), (failure) => {
+    const attempt = cleanup.timeout.begin();
+    run(readIfListed(new Calls(this.#backend, attempt.limitMs), cleanup.lease, member), (failure) => {
+      if (failure !== undefined) attempt.end(false);
       // A failure at once would otherwise let all leases of the shard probe it in each period.
       if (failure?.isOverWaitBudget === true) this.#after(retryMs, release);
       else release();

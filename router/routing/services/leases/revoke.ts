@@ -27,6 +27,8 @@ import type { Reaper } from "./reaper.ts";
 
 /** The share of a revocation's time for deleting its keys without the reaper, which gets the rest. */
 const directShare = 0.5;
+/** A deletion across shards takes at most this many times as long as the write that has ended the lease. */
+const writesPerDeletion = 8;
 
 export interface EndedLease {
   /** False if the lease had ended before, or never existed. */
@@ -82,8 +84,9 @@ function* authorise(
  * @throws ProcedureFailure if keys may remain
  */
 export function* deleteKeys(calls: Calls, reaper: Reaper, lease: LeaseId, list: LeaseMembers): Procedure {
+  const stepMs = Math.ceil(writesPerDeletion * calls.elapsedMs);
   if (yield* deleteDirectly(calls, lease, list)) return;
-  const failure = yield* wait<Failure | undefined>((done) => reaper.clean(lease, calls.leftMs, done));
+  const failure = yield* wait<Failure | undefined>((done) => reaper.clean(lease, calls.leftMs, done, stepMs));
   if (failure === undefined) return;
   const detail = `the lease has ended, but its keys may not be deleted yet: ${failure.detail}`;
   throw new ProcedureFailure({ ...failure, code: "timeout", detail, outcome: "unknown" });
