@@ -126,6 +126,7 @@ type PlacementHost = Pick<
   | "propose"
   | "proposeConfChange"
   | "read"
+  | "roundTripMs"
   | "snapshotBytes"
   | "suspected"
   | "takeRecentlyActive"

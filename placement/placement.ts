@@ -333,7 +333,7 @@ export class Placement {
           leader.command(entries === undefined ? command : { name: "audit", entries, command }, done),
         record: leader.record.bind(leader),
         compact: leader.compact.bind(leader),
-        storage: (...call) => callStorage(this.#parts.rpc, ...call),
+        storage: (...call) => callStorage(this.#parts, ...call),
         standbyPending: leader.standbyPending.bind(leader),
         tokens: this.#tokens,
         scrubbing: () => this.#scrubber?.reading ?? [],

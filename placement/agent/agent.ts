@@ -20,7 +20,7 @@ import {
   tryDecode,
 } from "#proto";
 import type { GroupView } from "#raft/host";
-import { type Cancel, untilNextMultiple } from "#runtime";
+import { type Cancel, type StepLimits, StepTimeout, untilNextMultiple } from "#runtime";
 import type { RpcResult } from "#transport";
 import type { PlacementDependencies } from "../dependencies.ts";
 import type { PlacementMachine } from "../state/machine.ts";
@@ -32,10 +32,9 @@ const reportIntervalMs = 500;
 const reportGapMs = 20;
 /** A report inspects every recently active group, so the interval grows with their number. */
 const reportGapMsPerGroup = 0.5;
-const reportTimeoutMs = 1_000;
+const reportLimits: StepLimits = { name: "a node's report", firstMs: 1_000, maxMs: 3_000 };
 /** A large report waits for those of other nodes, and repeating it would add to that work. */
 const reportTimeoutMsPerReplica = 1;
-const reportTimeoutMsMax = 3_000;
 /** The delay before retrying a report that was not accepted. */
 const retryMs = 100;
 /** A node that did not respond, or is not the leader, is skipped for this long if other candidates exist. */
@@ -57,6 +56,7 @@ export class Agent {
   readonly #parts: PlacementDependencies;
   readonly #reporter: ReplicaReporter;
   readonly #steps: StepWatcher;
+  readonly #reportTimeout: StepTimeout;
   #sequence = 0;
   #acknowledged: Acknowledged | undefined;
   #reachedQuorum = false;
@@ -84,6 +84,7 @@ export class Agent {
   /** @param machine - returns the local state machine of group 0, if this node has a replica of it */
   constructor(parts: PlacementDependencies, machine: () => PlacementMachine | undefined) {
     this.#parts = parts;
+    this.#reportTimeout = new StepTimeout(parts.clock, reportLimits);
     this.#clusterVersion = parts.clusterVersion;
     this.#reporter = new ReplicaReporter(parts, (group) =>
       group === placementGroup ? machine()?.state.own : parts.shards.descriptorOf(group),
@@ -209,14 +210,13 @@ export class Agent {
     });
     this.#sentAtMs = clock.nowMs();
     this.#inFlight = true;
-    const timeoutMs = Math.min(
-      reportTimeoutMs + reportTimeoutMsPerReplica * replicas.length,
-      reportTimeoutMsMax,
-    );
-    rpc.call(addressOf(to), placementMethods.report, body, timeoutMs, (result) => {
+    const firstMs = reportLimits.firstMs + reportTimeoutMsPerReplica * replicas.length;
+    const attempt = this.#reportTimeout.begin(Number.POSITIVE_INFINITY, firstMs);
+    rpc.call(addressOf(to), placementMethods.report, body, attempt.limitMs, (result) => {
       const isAwaited = this.#inFlight && sequence === this.#sequence;
       if (this.#stopped || !isAwaited) return;
       this.#inFlight = false;
+      attempt.end(result.ok);
       this.#onResult(to, sequence, replicas, removed, result);
     });
   }

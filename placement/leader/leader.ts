@@ -42,6 +42,7 @@ import { ChangeEvents } from "./change-events.ts";
 import { compactEverywhere } from "./compaction.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { PassTimer } from "./pass-timer.ts";
+import { PlacementReader } from "./reader.ts";
 import { Proposer } from "./proposer.ts";
 import { RebalancePlanner } from "./rebalance-planner.ts";
 import type { ReportQueue } from "./report-queue.ts";
@@ -51,7 +52,6 @@ import { SlicedTask } from "./sliced-task.ts";
 import { Waiters } from "./waiters.ts";
 
 const nudgeTimeoutMs = 1_000;
-const readTimeoutMs = 700;
 const retryReadMs = 100;
 /** How long a request awaits a term's first reports. With the preceding read, it fits a router's timeout. */
 const warmWaitMs = 700;
@@ -82,6 +82,7 @@ export class Leader {
   readonly plans: PlanCache;
   readonly rebalances: RebalancePlanner;
   readonly loads: LoadHistory = new LoadHistory();
+  readonly #reader: PlacementReader;
   #active = false;
   #stopped = false;
   #announced: string | undefined;
@@ -98,6 +99,7 @@ export class Leader {
     this.#machine = machine;
     this.#ring = ring;
     this.term = term;
+    this.#reader = new PlacementReader(parts);
     this.#observer = new Observer({
       self: parts.nodeId,
       term,
@@ -105,6 +107,7 @@ export class Leader {
       state: () => machine.state,
       recent: () => machine.recent,
       isSuspected: (node) => parts.host().suspected(node),
+      roundTripMs: () => parts.host().roundTripMs,
       hasQueuedReports: () => !queue.isEmpty,
     });
     this.#timer = new PassTimer({
@@ -137,10 +140,10 @@ export class Leader {
   /** Activates the leader after all entries of earlier terms have been applied locally. */
   start(): void {
     if (this.#stopped) return;
-    const { host, clock } = this.#parts;
-    host().read(placementGroup, { lease: false, timeoutMs: readTimeoutMs }, (outcome) => {
+    const { clock } = this.#parts;
+    this.#reader.read((isCurrent) => {
       if (this.#stopped) return;
-      if (outcome.kind === "ready") this.#activate();
+      if (isCurrent) this.#activate();
       else this.#cancelStart = clock.after(retryReadMs, () => this.start());
     });
   }
@@ -444,8 +447,8 @@ export class Leader {
       // An earlier waiter may have proposed a command from its callback.
       return this.#active && this.#proposer.isIdle && this.#observer.isWarm ? this.tryModel() : undefined;
     };
-    this.#parts.host().read(placementGroup, { lease: false, timeoutMs: readTimeoutMs }, (outcome) => {
-      if (outcome.kind === "ready") this.#waiters.until(find, warmWaitMs, done);
+    this.#reader.read((isCurrent) => {
+      if (isCurrent) this.#waiters.until(find, warmWaitMs, done);
       else done(undefined);
     });
   }

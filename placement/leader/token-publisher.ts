@@ -17,10 +17,10 @@ import type { Model } from "../model/model.ts";
 import type { Command } from "../state/commands.ts";
 import type { TokenRow } from "../state/records.ts";
 import type { PlacementState } from "../state/state.ts";
+import { PlacementReader } from "./reader.ts";
 
 /** The leader holds a request for up to this long while the sender's table is current. */
 const holdMs = 500;
-const readTimeoutMs = 700;
 /** No response waits for a router that has been silent for this long. */
 const routerSilenceMs = 2_000;
 /** After this silence, a router is taken to have stopped. */
@@ -44,6 +44,7 @@ export interface TokenPublisherOptions extends Pick<PlacementDependencies, "cloc
  */
 export class TokenPublisher {
   readonly #options: TokenPublisherOptions;
+  readonly #reader: PlacementReader;
   readonly #subscribers = new Map<Address, { readonly version: number; readonly seenAtMs: number }>();
   /** The held polls: for each, the function that responds, and the version of its sender. */
   readonly #held = new Map<() => void, { readonly version: number; readonly cancel: Cancel }>();
@@ -59,17 +60,18 @@ export class TokenPublisher {
 
   constructor(options: TokenPublisherOptions) {
     this.#options = options;
+    this.#reader = new PlacementReader(options);
   }
 
   serve(from: Address, { version, uses }: TokenRequest, reply: (reply: TokenReply) => void): void {
-    const { clock, host, state, activeLeader } = this.#options;
+    const { clock, state, activeLeader } = this.#options;
     this.#subscribe(from, version ?? 0);
     if (state() === undefined) return reply(this.#redirect());
     if (version === undefined) {
-      host().read(placementGroup, { lease: false, timeoutMs: readTimeoutMs }, ({ kind }) => {
+      this.#reader.read((isCurrent) => {
         // The leader does not know of a follower's reader, which must therefore not trust the table (R100).
         const ageMs = activeLeader() === undefined ? tokenTrustMs : 0;
-        reply(kind === "ready" ? this.#table(-1, ageMs) : this.#redirect());
+        reply(isCurrent ? this.#table(-1, ageMs) : this.#redirect());
       });
       return;
     }

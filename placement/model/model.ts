@@ -131,6 +131,8 @@ export interface Model {
    * nothing, and no new work is scheduled.
    */
   readonly warm: boolean;
+  /** The leader's round trip to the other nodes. Absent: negligible. */
+  readonly roundTripMs?: number | undefined;
   /** The highest cluster version that the stateless routers allow (R58). Absent: any. */
   readonly routersSupport?: number;
   readonly nodes: ReadonlyMap<NodeId, NodeModel>;

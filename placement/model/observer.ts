@@ -35,6 +35,7 @@ export interface ObserverOptions {
   readonly recent: () => RecentMoves;
   /** Whether the Raft host misses the node's heartbeats (R21). */
   readonly isSuspected: (node: NodeId) => boolean;
+  readonly roundTripMs: () => number;
   readonly hasQueuedReports: () => boolean;
 }
 
@@ -159,6 +160,7 @@ export class Observer {
       ages,
       recent: this.#options.recent(),
       warm: isWarm(input, nodes),
+      roundTripMs: this.#options.roundTripMs(),
       routersSupport: this.routers.supported(nowMs, this.#termStartMs),
       nodes,
       ...groups,

@@ -101,6 +101,8 @@ function mayFreeze(source: GroupModel, target: GroupModel): boolean {
 
 /** How long a frozen source waits for its replicas. Its requests wait too, by default for at most 5 s. */
 const frozenMsMax = 2_000;
+/** The same on slow links, where the order, the freeze and the replicas' reports take their time (R144). */
+const frozenRoundTripsMax = 8;
 
 /**
  * Returns the reason to roll back the freeze step before its timeout. Only that step needs every replica. The
@@ -116,8 +118,9 @@ export function whyFreezeMustEnd(model: Model, source: GroupModel, ageMs: number
   );
   if (lost !== undefined)
     return `${nameOf(model, lost.nodeId)} is unavailable, and a merge needs every replica`;
-  if (lead?.frozen !== undefined && ageMs > frozenMsMax)
-    return `a replica was not ready for the merge within ${frozenMsMax / 1000} s`;
+  const limitMs = Math.max(frozenMsMax, frozenRoundTripsMax * (model.roundTripMs ?? 0));
+  if (lead?.frozen !== undefined && ageMs > limitMs)
+    return `a replica was not ready for the merge within ${Math.round(limitMs / 1000)} s`;
   return undefined;
 }
 

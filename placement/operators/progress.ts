@@ -50,6 +50,8 @@ const stepTimeoutMs: Readonly<Record<Step["kind"], number>> = {
   seal: Number.POSITIVE_INFINITY,
   thaw: Number.POSITIVE_INFINITY,
 };
+/** On slow links, a step may take at least this many round trips (R144). */
+const stepRoundTripsMin = 20;
 
 export function groupOf(model: Model, operation: OperationRow): GroupModel | undefined {
   return operation.group === 0 ? model.placement : model.shards.get(operation.group);
@@ -196,7 +198,8 @@ function failureReason(
   const ageMs = ageOf(model, operation);
   const lost = impossibleReason(model, group, step, ageMs);
   if (lost !== undefined) return lost;
-  const limitMs = stepTimeoutMs[step.kind] + allowanceMs(model, group, operation, step);
+  const timeoutMs = Math.max(stepTimeoutMs[step.kind], stepRoundTripsMin * (model.roundTripMs ?? 0));
+  const limitMs = timeoutMs + allowanceMs(model, group, operation, step);
   if (ageMs <= limitMs) return undefined;
   // The timeout of a copy counts from its last progress (R107).
   const copy = copyOf(model.timings, operation);

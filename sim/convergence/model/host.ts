@@ -137,6 +137,10 @@ export class ModelledHost implements PlacementHost {
     return receivers.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
+  get roundTripMs(): number {
+    return 0;
+  }
+
   suspected(node: NodeId): boolean {
     return this.#world.nodes.get(node)?.isSuspected ?? true;
   }
