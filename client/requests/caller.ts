@@ -361,7 +361,8 @@ export class Caller {
       });
     };
     // An attempt that is not hedged leaves time for the remaining addresses of its round.
-    const shares = retry && stepMs === Infinity ? Math.min(sharesMax, addresses - (rotation % addresses)) : 1;
+    const isDivided = retry && stepMs === Infinity && plan.isSlow !== true;
+    const shares = isDivided ? Math.min(sharesMax, addresses - (rotation % addresses)) : 1;
     const shareMs = (endMs - startMs) / shares;
     if (stepMs >= shareMs) return attempt({ ms: shareMs }, 0);
     return hedge(seams, plan, attempt, (failure, index, ms) => {

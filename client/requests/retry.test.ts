@@ -29,6 +29,10 @@ it.each<[...Row, next: Partial<RetryPlan> & { at?: number }]>([
   ["a late response doubles the step", { stepMs: 199 }, { problem: {} }, { stepMs: 398 }],
   ["an early response keeps the step", { stepMs: 200 }, { problem: {} }, { stepMs: 200 }],
   ["no response keeps the step", { stepMs: 100 }, { code: "timeout" }, { stepMs: 100 }],
+  ["R144: a late timeout ends the shares", { endMs: 1_300 }, { problem: {} }, { isSlow: true }],
+  ["an early one keeps them", {}, { problem: {} }, { isSlow: false }],
+  ["an outage keeps them", { endMs: 1_300 }, { problem: {}, unavailableShard: 7 }, { isSlow: false }],
+  ["a silent address keeps them", { endMs: 1_300 }, { code: "timeout" }, { isSlow: false }],
   ["the last millisecond is used", { endMs: 1_001 }, {}, { waitMs: 0 }],
   ["a third attempt may be short", { rotation: 1, endMs: 1_001 }, busy, { waitMs: 0 }],
   ["a fourth attempt has enough time", { rotation: 2, endMs: 1_326 }, busy, { waitMs: 25 }],
@@ -39,6 +43,7 @@ it.each<[...Row, next: Partial<RetryPlan> & { at?: number }]>([
 
 it.each<Row>([
   ["its time is over", { endMs: 1_000 }, {}],
+  ["an attempt with all its time has timed out", { endMs: 1_010, isSlow: true }, { problem: {} }],
   ["the backoff would outlast it", { rotation: 2, endMs: 1_025 }, {}],
   ["the token's rate would outlast it", { endMs: 1_300 }, limited],
   ["a fourth attempt would turn too_busy into a timeout", { rotation: 2, endMs: 1_325 }, busy],

@@ -7,6 +7,8 @@ import type { Failure } from "./failure.ts";
 
 /** The pauses between rounds through all addresses. */
 const roundBackoff: Backoff = { minMs: 50, maxMs: 1_000 };
+/** An attempt is late after this share of the time that remains. The first has about half of that time. */
+const slowShare = 1 / 4;
 
 /** A call's next attempt. Times are monotonic. */
 export interface RetryPlan {
@@ -22,6 +24,8 @@ export interface RetryPlan {
   readonly rounds: number;
   /** The time without a response after which a hedged attempt starts; infinite without hedging. */
   readonly stepMs: number;
+  /** An attempt has shown that the cluster is slow, so the next one gets all the remaining time (R144). */
+  readonly isSlow?: boolean;
   /** The earliest retry that each address has allowed, by the address's index. */
   readonly retryAtMs?: Readonly<Record<number, number>>;
   /** The pause before the attempt. */
@@ -29,7 +33,9 @@ export interface RetryPlan {
 }
 
 /** A failure that allows a retry. `attempt` is its index among hedged attempts. */
-export type Retryable = Pick<Failure, "code" | "problem" | "retryAfterMs"> & { readonly attempt?: number };
+export type Retryable = Pick<Failure, "code" | "problem" | "retryAfterMs" | "unavailableShard"> & {
+  readonly attempt?: number;
+};
 
 /** The index of the address of the planned attempt, or of the hedged attempt with this index. */
 export function addressOf({ addresses, first, rotation }: RetryPlan, attempt = 0): number {
@@ -43,7 +49,7 @@ export function addressOf({ addresses, first, rotation }: RetryPlan, attempt = 0
  */
 export function planRetry(
   plan: RetryPlan,
-  { code, problem, retryAfterMs, attempt = 0 }: Retryable,
+  { code, problem, retryAfterMs, unavailableShard, attempt = 0 }: Retryable,
   tookMs: number,
   nowMs: number,
   pauseOf: (backoffMs: number) => number,
@@ -59,12 +65,17 @@ export function planRetry(
   // After three attempts, a short last attempt would only turn `too_busy` into a timeout.
   const attemptMsMin = code === "too_busy" && rotation > 2 ? retryAfterMs : 0;
   if (nowMs + waitMs + attemptMsMin >= endMs) return undefined;
+  const hasTimedOut = problem !== undefined && (code === "timeout" || code === "unavailable");
+  const isSlow = hasTimedOut && unavailableShard === undefined && tookMs > slowShare * (endMs - nowMs);
+  // A short last attempt could not succeed, and its error would hide the limit that this one has named.
+  if (isSlow && plan.isSlow === true && endMs - nowMs < slowShare * tookMs) return undefined;
   return {
     ...plan,
     rotation,
     rounds: endsRound ? rounds + 1 : rounds,
     // A late error response shows that the server is alive, but needs more time.
     stepMs: problem && tookMs > stepMs / 2 ? stepMs * 2 : stepMs,
+    isSlow,
     retryAtMs,
     waitMs,
   };
