@@ -20,6 +20,7 @@ import { redisWatch } from "./redis-watch.ts";
 import { reservations } from "./reservations.ts";
 import { type Focus, runFocused } from "./run.ts";
 import { slices } from "./slices.ts";
+import { slowLinks } from "./slow-links/mod.ts";
 import { splitQuorum } from "./split-quorum.ts";
 import { tenants } from "./tenants.ts";
 import { storedTokens } from "./tokens.ts";
@@ -46,6 +47,7 @@ export const focuses: readonly Focus[] = [
   clocks,
   barrier,
   versionLog,
+  slowLinks,
 ];
 
 export const focusedExperiments: readonly Experiment[] = focuses.flatMap((focus) =>

@@ -162,6 +162,7 @@ const simulations = [
   ["archive", "an archive, a standby and a restore", [sim, "--focus", "archive"]],
   ["archive-clocks", "an archive's pruning while clocks step", [sim, "--focus", "archive-clocks"]],
   ["archive-outage", "an archive beside a shard without a quorum", [sim, "--focus", "archive-outage"]],
+  ["slow-links", "every operation over slow links", [sim, "--focus", "slow-links"]],
   ["damage", "damaged stores", [sim, "--focus", "damage"]],
   ["packets", "damaged packets", ["dist/node/packets/main.js"]],
 ] as const;
