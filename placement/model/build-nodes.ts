@@ -4,10 +4,11 @@ import type { Ages } from "./ages.ts";
 import { isSettled, isUsable } from "./eligibility.ts";
 import { livenessOf } from "./liveness.ts";
 import type { NodeModel } from "./model.ts";
-import { isClockSkewed, type ReportStore } from "./reports.ts";
+import { isClockSkewed, type ReportStore, skewMsMax } from "./reports.ts";
 
 export interface NodesInput {
   readonly nowMs: number;
+  readonly roundTripMs?: number | undefined;
   readonly self: NodeId;
   /** When this leader became active, on the monotonic clock. */
   readonly termStartMs: number;
@@ -50,7 +51,7 @@ export function buildNodes(input: NodesInput, groups: readonly ShardDescriptor[]
       suspectAfterMs: settings.suspect_after_ms,
       downAfterMs,
     });
-    const clockBad = isClockSkewed(row.id, live, state.nodes, settings.max_clock_skew_ms);
+    const clockBad = isClockSkewed(row.id, live, state.nodes, skewMsMax(settings, input.roundTripMs));
     const node = {
       row,
       liveness,

@@ -11,7 +11,7 @@ import { HistoryBudgetTracker } from "./history-budgets.ts";
 import { type CopiesRead, type GroupModel, type Model, representatives } from "./model.ts";
 import { OverloadTracker } from "./overloads.ts";
 import { QuietPartTracker } from "./quiet-parts.ts";
-import { isClockSkewed, ReportStore } from "./reports.ts";
+import { isClockSkewed, ReportStore, skewMsMax } from "./reports.ts";
 import { RouterVersions } from "./routers.ts";
 import { complete, type Steps } from "./steps.ts";
 import { TemperatureTracker } from "./temperatures.ts";
@@ -124,7 +124,7 @@ export class Observer {
       nodes.keys(),
       this.#options.clock.nowMs() - settings.suspect_after_ms,
     );
-    return isClockSkewed(node, live, nodes, settings.max_clock_skew_ms);
+    return isClockSkewed(node, live, nodes, skewMsMax(settings, this.#options.roundTripMs()));
   }
 
   /** The nodes that have not reported for `suspect_after_ms`. */
@@ -160,7 +160,7 @@ export class Observer {
       ages,
       recent: this.#options.recent(),
       warm: isWarm(input, nodes),
-      roundTripMs: this.#options.roundTripMs(),
+      roundTripMs: input.roundTripMs,
       routersSupport: this.routers.supported(nowMs, this.#termStartMs),
       nodes,
       ...groups,
@@ -193,6 +193,7 @@ export class Observer {
       termStartMs: this.#termStartMs,
       state,
       reports: this.reports,
+      roundTripMs: this.#options.roundTripMs(),
       ages: this.#ages.update(state, nowMs),
       linkLost: (node) => this.#isLinkLost(node),
     };

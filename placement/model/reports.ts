@@ -223,3 +223,11 @@ export function isClockSkewed(
   const near = [...offsets].filter(([, offset]) => isNear(offset)).map(([id]) => hostOf(id));
   return 2 * new Set(near).size < new Set([...offsets.keys()].map(hostOf)).size;
 }
+
+/**
+ * The greatest difference between two offsets of right clocks. The reports of other nodes take half a round
+ * trip, so on slow links the leader's own clock would seem to be ahead of all others (R144).
+ */
+export function skewMsMax(settings: { readonly max_clock_skew_ms: number }, roundTripMs = 0): number {
+  return settings.max_clock_skew_ms + Math.floor(roundTripMs / 2);
+}
