@@ -476,6 +476,7 @@ export {
 } from "./rpc/changes.ts";
 export {
   appendCutResponse,
+  barrierStepMsMax,
   type CutCount,
   type CutRequest,
   type CutResponse,
@@ -484,7 +485,6 @@ export {
   cutMethod,
   cutRequestCodec,
   readCutResponse,
-  barrierStepMsMax,
 } from "./rpc/cut.ts";
 export {
   type ActivitySample,

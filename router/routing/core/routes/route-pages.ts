@@ -18,7 +18,7 @@ import {
   smallTableRoutesMax,
   tryDecode,
 } from "#proto";
-import { type StepLimits, type StepTimeout } from "#runtime";
+import type { StepLimits, StepTimeout } from "#runtime";
 import type { Rpc } from "#transport";
 import type { RouteMap } from "./route-map.ts";
 

@@ -1,5 +1,5 @@
 import type { Code, CutCount, CutOwnership, CutStep, CutTtl, GroupId } from "#proto";
-import { type Cancel, type StepTimeout } from "#runtime";
+import type { Cancel, StepTimeout } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
 import type { Requester } from "../../core/calls/in-flight.ts";
 import { type Failure, failureOf } from "../../core/outcome.ts";
