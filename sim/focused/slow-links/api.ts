@@ -8,8 +8,8 @@ import type { FocusedRun } from "../run.ts";
 
 /** The deadline of a request. It is sixty round trips of the slowest links. */
 const timeoutMs = 60_000;
-/** A retryable failure is repeated, as the client does. A step that can never finish fails each attempt. */
-const attemptsMax = 3;
+/** A retryable failure is repeated for this long. A step that can never finish fails each attempt. */
+const retryingMsMax = 2 * timeoutMs;
 const retryPauseMs = 1_000;
 /** The handlers continue only in a turn of the event loop, which each sleep ends with. */
 const pollMs = 50;
@@ -45,7 +45,7 @@ export class Api {
   async call<Body = unknown>(route: string, options: CallOptions = {}): Promise<Body> {
     const run = this.#run;
     const startMs = run.nowMs;
-    for (let attempt = 1; ; attempt++) {
+    for (;;) {
       const { status, text, isJson } = await this.#exchange(route, options);
       const problem: Problem | undefined = status < 300 ? undefined : JSON.parse(text);
       run.operations += 1;
@@ -54,7 +54,9 @@ export class Api {
         run.count(route);
         return isJson ? JSON.parse(text) : (undefined as Body);
       }
-      if (problem?.retryable !== true || attempt === attemptsMax)
+      // A node is briefly suspect when its link becomes slow, and the others cannot stop meanwhile.
+      const isTransient = problem?.retryable === true || problem?.code === "blocked";
+      if (!isTransient || run.nowMs - startMs > retryingMsMax)
         throw unfinished(`${route}: ${status} ${text}`);
       run.count(`repeated: ${route}`);
       await run.sleep(retryPauseMs);
