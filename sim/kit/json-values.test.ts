@@ -80,6 +80,6 @@ describe.each(Object.entries(routes))("%s", (_, write) => {
 });
 
 it("R131: the client parses the values that the router checks", async () => {
-  await routes.PUT?.(Buffer.from("[1]"), "Application/JSON", {});
+  await send("PUT", "/v1/kv/k", "Application/JSON", "[1]", {});
   expect((await kv.get("k"))?.value).toEqual([1]);
 });

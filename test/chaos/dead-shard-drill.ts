@@ -209,7 +209,7 @@ function describe({ name, durationsMs, failures }: Result): string {
 
 /** A plain watch of keys in the failing shard and in its two neighbours. */
 class Watch {
-  readonly delivered: Pick<Entry, "key" | "revision">[] = [];
+  readonly delivered: Entry<unknown>[] = [];
   behind: readonly BehindRange[] = [];
   readonly #acknowledged: string[] = [];
   readonly #closed = new AbortController();
