@@ -191,7 +191,7 @@ async function repeat(
   };
   for (let n = 0, nextMs = performance.now(); !isOver(); n++) {
     calls.push(timed(n));
-    // After a pause of the machine, the missed calls together would exceed the limits, even without an outage.
+    // After a pause of the machine, the missed calls together would exceed the limits without an outage.
     nextMs = Math.max(nextMs + everyMs * pace, performance.now());
     await delay(Math.max(0, nextMs - performance.now()));
   }
