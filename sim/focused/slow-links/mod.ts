@@ -7,7 +7,7 @@ import { StepTimeout, seededRandom } from "#runtime";
 import { calmLink } from "#transport/testing";
 import { calmPlan } from "../../mutants/calm-plan.ts";
 import { replacing } from "../../mutants/mutant.ts";
-import type { Plan } from "../../plan.ts";
+import { type Plan, pickPartition } from "../../plan.ts";
 import { pickOne } from "../../workload/choices.ts";
 import type { Focus, FocusedRun } from "../run.ts";
 import { adminScripts, changeRole, keepHistory, move, reshape, stopBalancing } from "./admin-calls.ts";
@@ -88,7 +88,8 @@ function partOf(seed: number): Part {
 function plan(seed: number): Plan {
   const random = seededRandom(`slow-links/${seed}`);
   const drawnMs = roundTripMsMin + random.below(roundTripMsMax - roundTripMsMin);
-  return planWith(seed, random.chance(0.25) ? roundTripMsMax : drawnMs);
+  const roundTripMs = random.chance(0.25) ? roundTripMsMax : drawnMs;
+  return { ...planWith(seed, roundTripMs), partition: pickPartition(random) };
 }
 
 export function planWith(seed: number, roundTripMs: number): Plan {
