@@ -20,6 +20,7 @@ export class Clients {
     const { clock } = run.world;
     const random = run.world.random.fork(`client ${name}`);
     const seams: Partial<Seams> = {
+      fetch: this.#fetch,
       nowMs: () => clock.nowMs(),
       wallMs: () => clock.wallMicros() / 1_000,
       after: (delayMs, callback) =>
@@ -32,7 +33,7 @@ export class Clients {
       warn: (message) => run.note(`${name}: ${message}`),
     };
     const urls = nodes.map((node) => `http://${node.name}`);
-    return new Kvorum({ urls, batching: false, ...options, fetch: this.#fetch, seams });
+    return new Kvorum({ urls, batching: false, ...options, seams });
   }
 
   readonly #fetch: Fetch = async (url, { method = "GET", headers = {}, body, signal }) => {
