@@ -206,7 +206,10 @@ it("R85: a limit takes effect within seconds, follows a small deletion, and outl
   cluster.until("room", () => !isFull(), 2_000);
   expect(write().kind).toBe("applied");
 
-  const setLimit = (max: number) => cluster.admin("keyspaces.patch", { name: "default", max_bytes: max });
+  const setLimit = (max: number): void => {
+    cluster.admin("keyspaces.patch", { name: "default", max_bytes: max });
+    cluster.until("the router has the limit", () => isFull() === max > 0, 2_000);
+  };
   setLimit(100_000);
   expect(write()).toMatchObject({ code: "keyspace_full" });
   setLimit(0);
