@@ -23,8 +23,13 @@ function withPlainViews(build: Declarations): Declarations {
 
 /** The values that results have gained, which break only an exhaustive switch. The changelog names them. */
 function withoutAddedValues(build: Declarations): Declarations {
-  const path = "dist/client/base/errors.d.ts";
-  return { ...build, [path]: build[path]?.replaceAll(' | "committed"', "") ?? "" };
+  const errors = "dist/client/base/errors.d.ts";
+  const schemas = "dist/proto/api/admin-schemas.d.ts";
+  return {
+    ...build,
+    [errors]: build[errors]?.replaceAll(' | "committed"', "") ?? "",
+    [schemas]: build[schemas]?.replaceAll(/("waiting", .*), "cancelled"/g, "$1") ?? "",
+  };
 }
 
 it("programs and test doubles that compiled against the previous release still compile", () => {
