@@ -93,7 +93,8 @@ export async function move(api: Api): Promise<void> {
   await api.operate("POST /v1/admin/nodes/{name}/decommission", { of: from });
   await api.operate("POST /v1/admin/nodes/{name}/recommission", { of: from });
   await api.operate("POST /v1/admin/nodes/{name}/decommission", { of: from });
-  await api.call("DELETE /v1/admin/nodes/{name}", { of: from });
+  // The request may be sent to the node that it removes, which exits before it responds.
+  await api.call("DELETE /v1/admin/nodes/{name}", { of: from, idempotencyKey: "remove-the-node" });
 }
 
 /** These reject the writes of all other callers. */

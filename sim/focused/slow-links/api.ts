@@ -22,6 +22,8 @@ export interface CallOptions {
   readonly body?: unknown;
   /** The code of the error that is the right response. */
   readonly fails?: string;
+  /** For a change whose repetition would fail after the first attempt has been applied. */
+  readonly idempotencyKey?: string;
   /** For a stream: the text that must arrive. */
   readonly until?: string;
 }
@@ -77,13 +79,15 @@ export class Api {
 
   async #exchange(route: string, options: CallOptions): Promise<Received> {
     const run = this.#run;
-    const { of = "", query, body, until } = options;
+    const { of = "", query, body, until, idempotencyKey } = options;
     const node = run.pick(this.#random, run.cluster.nodes);
     const [method = "", template = ""] = route.split(" ");
     const path = template.replace(/\{\w+\}/, encodeURIComponent(of));
     const url = `http://${node.name}${path}?timeout=${timeoutMs}ms${query === undefined ? "" : `&${query}`}`;
     const isText = typeof body === "string";
-    const headers = body === undefined ? {} : { "content-type": isText ? "text/plain" : "application/json" };
+    const headers = new Headers();
+    if (body !== undefined) headers.set("content-type", isText ? "text/plain" : "application/json");
+    if (idempotencyKey !== undefined) headers.set("idempotency-key", idempotencyKey);
     const content = Buffer.from(isText ? body : (JSON.stringify(body) ?? ""));
     const connection = new AbortController();
     let received: Received | undefined;
