@@ -63,6 +63,7 @@ export interface Transport {
   expectFlush(): void;
   /**
    * Registers a callback that runs at the start of each flush, so that a batching layer can send its batch.
+   * The latest callback runs first, because a higher layer may add to the batch of a lower one.
    * @returns a function that schedules an automatic flush, as `send` does
    */
   onFlush(beforeFlush: () => void): () => void;

@@ -59,7 +59,7 @@ export function assembleRouting(parts: RoutingParts): Routing {
     ...(nodeId === undefined ? {} : { self: nodeId }),
     cache: routes,
     barrier: barrier.reason,
-    onAttempt: parts.wake,
+    onLateResponse: parts.wake,
     lastSeenMs: (node) => mesh.lastSeenMs(addressOf(node)),
     isSaturated: (node) => mesh.isPeerSaturated(addressOf(node)),
   });

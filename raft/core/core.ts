@@ -154,6 +154,12 @@ export class Core {
     return raft.peers.every((peer) => peer.match === last && peer.state === "Replicate");
   }
 
+  /** Whether this replica leads, and streams its log to every member without probing for its position. */
+  get isReplicating(): boolean {
+    const { role, peers } = this.#raft;
+    return role === "leader" && peers.every((peer) => peer.state === "Replicate" && !peer.paused);
+  }
+
   /** Whether an accepted snapshot has yet to be installed. */
   get hasSnapshot(): boolean {
     return this.#raft.log.hasSnapshot();
@@ -210,8 +216,8 @@ export class Core {
     if ("nowMs" in input && input.nowMs > raft.nowMs) raft.nowMs = input.nowMs;
     switch (input.kind) {
       case "tick":
-        if (raft.role === "leader") tickLeader(raft);
-        else tickFollower(raft);
+        if (raft.role === "leader") tickLeader(raft, input.count ?? 1);
+        else tickFollower(raft, input.count ?? 1);
         return "ok";
       case "message":
         return receive(raft, input.message);
@@ -319,12 +325,23 @@ export class Core {
   // ---- Ready
 
   hasReady(): boolean {
+    return this.#raft.messages.length > 0 || this.#raft.readStates.length > 0 || this.#hasStorageWork();
+  }
+
+  /**
+   * Whether the next Ready has anything but `sendNow` and `readStates`. If not, the host can complete it at
+   * any time, without its storage or its state machine.
+   */
+  needsStorage(): boolean {
+    const mustWait = this.#raft.messages.length > 0 && !sameTermAndVote(this.#raft, this.#durable);
+    return mustWait || this.#hasStorageWork();
+  }
+
+  #hasStorageWork(): boolean {
     const raft = this.#raft;
     return (
-      raft.messages.length > 0 ||
       raft.afterWrite.length > 0 ||
       raft.toSelf.length > 0 ||
-      raft.readStates.length > 0 ||
       raft.log.hasUnwritten() ||
       raft.log.hasCommitted(!this.#async) ||
       raft.log.unwrittenSnapshot() !== undefined ||

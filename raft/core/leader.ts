@@ -116,9 +116,9 @@ export function onForwardedRead(raft: Raft, message: Message): StepResult {
   return raft.read({ from, context }, confirmed);
 }
 
-export function tickLeader(raft: Raft): void {
-  raft.heartbeatElapsed++;
-  raft.electionElapsed++;
+export function tickLeader(raft: Raft, count: number): void {
+  raft.heartbeatElapsed += count;
+  raft.electionElapsed += count;
   if (raft.electionElapsed >= raft.config.electionTicks) {
     raft.electionElapsed = 0;
     if (raft.config.checkQuorum) checkQuorum(raft);

@@ -132,8 +132,8 @@ function handleOlderTerm(raft: Raft, message: Message): StepResult {
   return "ignored";
 }
 
-export function tickFollower(raft: Raft): void {
-  raft.electionElapsed++;
+export function tickFollower(raft: Raft, count: number): void {
+  raft.electionElapsed += count;
   if (!raft.promotable || raft.electionElapsed < raft.electionTimeout) return;
   raft.electionElapsed = 0;
   campaignIfAllowed(raft, raft.config.preVote ? "preVote" : "vote");

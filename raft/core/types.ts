@@ -191,7 +191,8 @@ export interface CoreConfig {
 
 /** An input to the core. `nowMs` is the host's monotonic clock (R17). */
 export type Input =
-  | { readonly kind: "tick"; readonly nowMs: number }
+  /** `count` ticks have passed; 1 by default. Each timeout that they reach fires once. */
+  | { readonly kind: "tick"; readonly nowMs: number; readonly count?: number }
   | { readonly kind: "message"; readonly message: Message; readonly nowMs: number }
   | { readonly kind: "propose"; readonly data: readonly Uint8Array[] }
   | { readonly kind: "proposeConfChange"; readonly change: ConfChange }

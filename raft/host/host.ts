@@ -16,7 +16,7 @@ import type {
   WriteLimit,
 } from "./types.ts";
 
-/** Runs all Raft groups of a node. Requests are queued on their group and processed by the next turn. */
+/** Runs all Raft groups of a node. Writes are queued for the next turn, and reads for the next flush. */
 export class Host implements GroupHost {
   readonly nodeId: NodeId;
   readonly #options: HostOptions;
@@ -89,7 +89,7 @@ export class Host implements GroupHost {
     inbox.clear();
   }
 
-  /** Ends or postpones a rest, for work that involves none of this node's groups yet (R143). */
+  /** Ends or postpones a rest, because a peer may have failed (R143). */
   wake(): void {
     this.#parts.ticks.wake();
   }
@@ -163,11 +163,15 @@ export class Host implements GroupHost {
     group.reads.add({ done, lease: options.lease, key: options.key, deadlineMs });
     // Heartbeats keep the lease, so only a `leader` read keeps its group active (R17).
     const { requests } = this.#parts.failover;
-    if (options.lease && requests.admitsLease(group)) requests.request(group, this.#enqueueWork);
+    if (options.lease && requests.admitsLease(group)) requests.request(group, this.#enqueueLeaseRead);
     else this.#parts.quiescing.enqueueRead(group);
   }
 
-  readonly #enqueueWork = (group: Group): void => this.#parts.scheduler.enqueueWork(group);
+  readonly #enqueueLeaseRead = (group: Group): void => {
+    group.quiescence.noteActivity(this.#options.clock.nowMs());
+    this.#parts.scheduler.wake(group);
+    this.#parts.scheduler.enqueueRead(group);
+  };
 
   #take(
     id: GroupId,

@@ -33,7 +33,9 @@ import { Installs } from "./snapshots/install.ts";
 import { SnapshotReceiver } from "./snapshots/receive.ts";
 import { SnapshotSender } from "./snapshots/send.ts";
 import { Applier } from "./turn/apply.ts";
+import { Confirmations } from "./turn/confirmations.ts";
 import { Deferral } from "./turn/deferral.ts";
+import { Dispatcher } from "./turn/dispatcher.ts";
 import { Inbox } from "./turn/inbox.ts";
 import { TurnLoop } from "./turn/loop.ts";
 import { Ticks } from "./turn/ticks.ts";
@@ -71,7 +73,11 @@ export interface HostParts {
 export function makeParts(options: HostOptions): HostParts {
   const { clock } = options;
   const failStop = new FailStop(options.logger, options.onFatal, () => ticks.stop());
-  const scheduler = new Scheduler(clock, () => turns.schedule());
+  const scheduler = new Scheduler(
+    clock,
+    () => turns.schedule(),
+    () => confirmations.schedule(),
+  );
   const base = { ...options, failStop, scheduler, ...makeSharedParts(options, failStop) };
 
   const failover = new Failover(base);
@@ -120,8 +126,10 @@ export function makeParts(options: HostOptions): HostParts {
   const streams = { sender, receiver, installs, snapshotDelays };
   const ticks = new Ticks({ ...parts, ...streams, lagging, retention, lagLimits });
   const inbox = new Inbox({ ...parts, ...streams, replicas, ticks });
+  const dispatcher = new Dispatcher({ ...parts, ...streams });
+  const confirmations = new Confirmations({ ...parts, dispatcher, ticks });
   const lifecycle = { inbox, ticks, creations, removals, children, takeover, applier };
-  const turns = new TurnLoop({ ...parts, ...streams, ...lifecycle });
+  const turns = new TurnLoop({ ...parts, ...streams, ...lifecycle, dispatcher });
   return { ...parts, ...streams, ...lifecycle, opener, replicas, turns };
 }
 

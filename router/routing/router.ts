@@ -31,6 +31,7 @@ import {
   type Requested,
   type RouterLimits,
 } from "./core/calls/in-flight.ts";
+import { LateResponses } from "./core/calls/late-responses.ts";
 import { PeerHints } from "./core/calls/peers.ts";
 import { ReadCall } from "./core/calls/read-call.ts";
 import { Relay } from "./core/calls/relay.ts";
@@ -97,7 +98,7 @@ export interface RouterOptions {
   /** Whether that packet has said that the node has no CPU time left. Default: never. */
   readonly isSaturated?: (node: NodeId) => boolean;
   /** Ends the node's rest. Its heartbeats are what notices a leader that dies during a call (R143). */
-  readonly onAttempt?: (() => void) | undefined;
+  readonly onLateResponse?: (() => void) | undefined;
 }
 
 /** What the HTTP server and the CPU meter of a node exchange (ADR 116). */
@@ -154,7 +155,8 @@ export class Router {
   readonly #loadGate: LoadGate;
 
   constructor(options: RouterOptions) {
-    const { clock, random, logger, rpc, cache } = options;
+    const { clock, random, logger, rpc, cache, onLateResponse } = options;
+    const wheel = new TimerWheel(clock);
     this.traffic = new KeyTraffic(random.fork("traffic"));
     this.largeReads = new ReadAdmission(clock, this.stats);
     this.context = {
@@ -163,9 +165,9 @@ export class Router {
       logger,
       rpc,
       cache,
-      onAttempt: options.onAttempt,
+      lateResponses: onLateResponse && new LateResponses(clock, wheel, onLateResponse),
       peers: new PeerHints(clock, options.lastSeenMs, options.isSaturated),
-      wheel: new TimerWheel(clock),
+      wheel,
       stats: this.stats,
       traffic: this.traffic,
       inFlight: new InFlight(options.limits ?? defaultRouterLimits),

@@ -237,7 +237,7 @@ export class Mesh implements Transport {
   }
 
   onFlush(hook: () => void): () => void {
-    this.#flushHooks.push(hook);
+    this.#flushHooks.unshift(hook);
     return () => this.#scheduleFlush();
   }
 

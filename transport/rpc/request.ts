@@ -12,6 +12,10 @@ export abstract class Request {
   /** @internal */
   to: Address = "";
 
+  get isInFlight(): boolean {
+    return this.id !== 0;
+  }
+
   /** Writes the body. Called synchronously by `Rpc.send`. */
   abstract write(body: ByteWriter): void;
   /** The response body is `message` from `start` to `end`. It may pin a larger buffer. */

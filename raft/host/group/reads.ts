@@ -98,6 +98,13 @@ export class Reads {
     return this.#confirmedMs;
   }
 
+  /** When `retry` must next repeat a request. */
+  get retryDueMs(): number {
+    let attemptMs = Number.POSITIVE_INFINITY;
+    for (const { lastAttemptMs } of this.#sent.values()) attemptMs = Math.min(attemptMs, lastAttemptMs);
+    return attemptMs + this.#retryMs;
+  }
+
   add(waiter: ReadWaiter): void {
     this.#queued = pushed(this.#queued, waiter);
   }

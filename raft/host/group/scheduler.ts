@@ -12,12 +12,15 @@ export class Scheduler {
    */
   #deactivated: Set<GroupId> = new Set();
   #due: Group[] = [];
+  #confirming: Set<Group> = new Set();
   /** Schedules a turn. */
   readonly schedule: () => void;
+  readonly #scheduleConfirmations: () => void;
 
-  constructor(clock: Clock, schedule: () => void) {
+  constructor(clock: Clock, schedule: () => void, scheduleConfirmations: () => void) {
     this.#clock = clock;
     this.schedule = schedule;
+    this.#scheduleConfirmations = scheduleConfirmations;
   }
 
   get active(): ReadonlySet<Group> {
@@ -66,11 +69,26 @@ export class Scheduler {
     this.schedule();
   }
 
-  /** Queues a group that has a new read, and schedules a turn. A quiesced group stays quiesced. */
+  /** Queues a group that has a new read. A quiesced group stays quiesced. */
   enqueueRead(group: Group): void {
     if (group.quiesced) this.#deactivated.add(group.group);
-    this.enqueue(group);
-    this.schedule();
+    this.enqueueConfirmation(group);
+  }
+
+  /** Queues a group whose reads, or those of another replica, can take their next step without a turn. */
+  enqueueConfirmation(group: Group): void {
+    this.#confirming.add(group);
+    this.#scheduleConfirmations();
+  }
+
+  get anyConfirming(): boolean {
+    return this.#confirming.size > 0;
+  }
+
+  takeConfirming(): ReadonlySet<Group> {
+    const confirming = this.#confirming;
+    this.#confirming = new Set();
+    return confirming;
   }
 
   /** Like `enqueueWork`, for a group that has new commands. */

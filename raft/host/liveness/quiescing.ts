@@ -117,9 +117,9 @@ export class Quiescing {
     return this.#parts.liveness.isLive(group.leaderNode);
   }
 
-  /** Whether a quiesced group confirms a read. */
-  get isReading(): boolean {
-    return this.#reading.admitted.size > 0;
+  /** The quiesced groups that confirm a read. */
+  get reading(): MapIterator<Group> {
+    return this.#reading.admitted.keys();
   }
 
   /** Queues a linearizable read. It wakes only a group that needs an election. */

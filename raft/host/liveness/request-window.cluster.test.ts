@@ -114,7 +114,7 @@ it("admits the next write as soon as all replicas have the previous one (R20)", 
 });
 
 it("quiesces a group after a slow write, with one round of heartbeats (R20)", () => {
-  const { h, awake, outcomes, write, count } = fixture(400);
+  const { h, awake, outcomes, write, count } = fixture(600);
   write(1);
   h.until("the write has ended", () => outcomes.has(1));
   h.run(2 * defaultTiming.tickMs);
@@ -125,7 +125,7 @@ it("quiesces a group after a slow write, with one round of heartbeats (R20)", ()
 });
 
 it("quiesces a written group although no response is prompt, and ignores late copies (R20)", () => {
-  const { h, awake, outcomes, write, count } = fixture(400);
+  const { h, awake, outcomes, write, count } = fixture(600);
   h.network.setDefaultLink({ delayMsMin: 130, delayMsMax: 130 });
   write(1);
   h.until("the write has ended", () => outcomes.has(1));

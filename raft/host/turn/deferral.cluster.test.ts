@@ -1,9 +1,10 @@
 import { describe, expect, it } from "vitest";
 import type { Message } from "#raft/core";
+import { restFactor } from "#transport";
 import { defaultTiming } from "../config.ts";
 import { readMessages } from "../io/wire.ts";
 import { HostHarness } from "../testing/harness.ts";
-import { hedgeMs } from "./deferral.ts";
+import { hedgeMs, restingHedgeMs } from "./deferral.ts";
 
 const { tickMs, readRetryMs, electionMaxMs } = defaultTiming;
 
@@ -69,6 +70,15 @@ describe("a linearizable read of a quiesced group (R18, R20)", () => {
     }
   });
 
+  it.each([3, 5])("takes no turn on any of %i nodes, wherever it arrives", (size) => {
+    const nodes = Array.from({ length: size }, (_, at) => at + 1);
+    const { h } = fixture({ nodes });
+    const turns = () => nodes.map((node) => h.host(node).stats.turns);
+    const before = turns();
+    for (const node of nodes) expect(h.read(node, 1).outcome).toBe("ready");
+    expect(turns()).toEqual(before);
+  });
+
   it("reports the group as recently active, so that placement learns of its load", () => {
     const { h, leader } = fixture();
     h.host(leader).takeRecentlyActive();
@@ -129,7 +139,7 @@ describe("the follower that the quorum does not need", () => {
     expect(sent.filter(({ to }) => to === second)).toEqual([]);
     const startMs = h.clock.nowMs();
     h.until("applied", () => h.machine(second, 1).commands().length === 4);
-    expect(h.clock.nowMs() - startMs).toBeLessThan(tickMs);
+    expect(h.clock.nowMs() - startMs).toBeLessThan(restFactor * defaultTiming.heartbeatMs);
     expect(sent.filter(({ to }) => to === second).map(({ entries }) => entries?.length)).toEqual([3]);
   });
 
@@ -144,11 +154,39 @@ describe("the follower that the quorum does not need", () => {
         return h.clock.nowMs() - startMs;
       };
       const hedgedMs = tookMs();
-      expect(hedgedMs).toBeGreaterThan(hedgeMs);
-      expect(hedgedMs).toBeLessThan(2 * hedgeMs);
+      expect(hedgedMs).toBeGreaterThan(restingHedgeMs);
+      expect(hedgedMs).toBeLessThan(restingHedgeMs + hedgeMs);
       expect(tookMs()).toBeLessThan(hedgeMs);
     },
   );
+
+  it.each(["another read arrives", "the node does not rest"])(
+    "gets a late read's copy sooner if %s",
+    (why) => {
+      const { h, faults, leader, first } = fixture();
+      faults.drops = (from) => from === first;
+      if (why === "the node does not rest") h.host(leader).wake();
+      else
+        h.clock.after(hedgeMs + 1, () =>
+          h.host(leader).read(1, { lease: false, timeoutMs: 1_000 }, () => {}),
+        );
+      const startMs = h.clock.nowMs();
+      expect(h.read(leader, 1).outcome).toBe("ready");
+      expect(h.clock.nowMs() - startMs).toBeLessThan(2 * hedgeMs);
+    },
+  );
+
+  it("gets a lone write and the request to quiesce, and no heartbeat (R143)", () => {
+    const { h, kinds, leader, first, second } = fixture();
+    h.put(1, "x");
+    h.run(2_000);
+    const exchanges = [first, second].flatMap((to) => [
+      `append ${leader}>${to}`,
+      `appendResponse ${to}>${leader}`,
+    ]);
+    const requests = [first, second].map((to) => `heartbeat ${leader}>${to}`);
+    expect(kinds().toSorted()).toEqual([...exchanges, ...requests].toSorted());
+  });
 
   it("becomes the first within a second once it is the faster one", () => {
     const { h, sent, leader, first, second, delay } = fixture();

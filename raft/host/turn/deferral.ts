@@ -9,6 +9,11 @@ import type { Quiescing } from "../liveness/quiescing.ts";
 
 /** A deferred message is sent after all if the first follower has not responded for this long. */
 export const hedgeMs = 5;
+/**
+ * A resting node looks for late responses whenever it works, and sets a timer only for this time. Node wakes
+ * the process even for a cancelled timer, so one of `hedgeMs` would cost nearly every request a wake-up.
+ */
+export const restingHedgeMs = 25;
 /** Both followers get an exchange at once this often, so that the faster one becomes the first. */
 const raceEveryMs = 1_000;
 /** A node that serves reads as a follower gets entries at once for this long, because reads wait for them. */
@@ -65,9 +70,8 @@ export class Deferral {
   readonly #parts: DeferralParts;
   readonly #peers = new Map<NodeId, Peer>();
   /** The deferred messages whose copies the first follower may not have acknowledged, oldest first. */
-  #watched: Deferred[] = [];
+  readonly #watched: Deferred[] = [];
   #isTimerSet = false;
-  #isHedgeDue = false;
 
   constructor(parts: DeferralParts) {
     this.#parts = parts;
@@ -112,7 +116,7 @@ export class Deferral {
       peer.bytes = bytes;
     }
     this.#watched.push(deferred);
-    if (!this.#isTimerSet && !this.#isHedgeDue) this.#setTimer(hedgeMs);
+    this.#setTimer(this.#parts.liveness.isResting ? restingHedgeMs : hedgeMs);
     return true;
   }
 
@@ -132,19 +136,25 @@ export class Deferral {
   }
 
   /**
-   * Runs in each turn, after the received messages have been stepped (R15).
+   * Runs in each turn and with each confirmation of reads, after the received messages are stepped (R15).
    * @param allAppends - sends them even if the quorum does not need them
    */
   sendDue(allAppends: boolean): void {
     if (allAppends) for (const node of this.#peers.keys()) this.#sendAppends(node);
-    if (!this.#isHedgeDue) return;
-    this.#isHedgeDue = false;
+    if (this.#watched.length === 0) return;
     const dueMs = this.#parts.clock.nowMs() - hedgeMs;
+    let ended = 0;
     for (const deferred of this.#watched) {
-      if (deferred.sinceMs > dueMs) break;
-      if (isNeeded(deferred)) this.#hedge(deferred);
+      if (isNeeded(deferred)) {
+        if (deferred.sinceMs > dueMs) {
+          this.#setTimer(Math.ceil(deferred.sinceMs - dueMs));
+          break;
+        }
+        this.#hedge(deferred);
+      }
+      ended += 1;
     }
-    this.#watch();
+    this.#watched.splice(0, ended);
   }
 
   #hedge(deferred: Deferred): void {
@@ -155,24 +165,18 @@ export class Deferral {
     outbox.add(pair.secondNode, group.group, message, quiescing.flagOf(group, message));
   }
 
+  /** All messages share one timer. It causes a turn only if a response is missing. */
   #setTimer(afterMs: number): void {
+    if (this.#isTimerSet) return;
     this.#isTimerSet = true;
     this.#parts.clock.after(afterMs, () => {
       this.#isTimerSet = false;
-      this.#watch();
+      const oldest = this.#watched.find(isNeeded);
+      if (oldest === undefined) return;
+      const leftMs = oldest.sinceMs + hedgeMs - this.#parts.clock.nowMs();
+      if (leftMs > 0) this.#setTimer(Math.ceil(leftMs));
+      else this.#parts.scheduler.schedule();
     });
-  }
-
-  /** Forgets what has been acknowledged, and waits for the oldest message that has not. */
-  #watch(): void {
-    const { clock, scheduler } = this.#parts;
-    this.#watched = this.#watched.filter(isNeeded);
-    const oldest = this.#watched[0];
-    if (oldest === undefined) return;
-    const leftMs = oldest.sinceMs - (clock.nowMs() - hedgeMs);
-    if (leftMs > 0) return this.#setTimer(Math.ceil(leftMs));
-    this.#isHedgeDue = true;
-    scheduler.schedule();
   }
 
   /** Sends one append per group, with the current commit index, so that the follower applies it at once. */

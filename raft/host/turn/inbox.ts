@@ -19,6 +19,7 @@ import type { Replicas } from "../replicas/replicas.ts";
 import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
 import { type BulkMessage, bulkCodec } from "../snapshots/wire.ts";
+import { confirmsReads } from "./confirmations.ts";
 import type { Deferral } from "./deferral.ts";
 import type { Ticks } from "./ticks.ts";
 import { validateMessage } from "./validate-message.ts";
@@ -57,9 +58,10 @@ const messagesPerTurnMax = 4096;
 const logEveryMs = 1_000;
 
 /**
- * Receives messages from other nodes, and queues Raft messages for the next turn. A decoding error propagates
- * to the transport, which counts it and logs the sender. A message that fails validation is rejected here
- * (R40). Any other error is a local fault and stops the node (R11).
+ * Receives messages from other nodes. It steps those that confirm reads at once, and queues the other Raft
+ * messages for the next turn. A decoding error propagates to the transport, which counts it and logs the
+ * sender. A message that fails validation is rejected here (R40). Any other error is a local fault and stops
+ * the node (R11).
  */
 export class Inbox {
   readonly #parts: InboxParts;
@@ -81,9 +83,13 @@ export class Inbox {
     transport.handle("raft", (sender, body) => {
       const node = nodeOf(sender.address);
       if (failStop.stopped || node === undefined) return;
-      for (const { group, message, quiesce } of readMessages(body))
-        this.#waiting.push({ sender, node, group, message, quiesce });
-      scheduler.schedule();
+      for (const { group, message, quiesce } of readMessages(body)) {
+        const incoming = { sender, node, group, message, quiesce };
+        // No message overtakes another: a quiesce request that preceded its append would be declined.
+        if (this.isEmpty && confirmsReads(message)) failStop.guarded(() => this.#step(incoming));
+        else this.#waiting.push(incoming);
+      }
+      if (!this.isEmpty) scheduler.schedule();
     });
     transport.handle("bulk", (sender, body) => {
       const node = nodeOf(sender.address);
@@ -140,7 +146,8 @@ export class Inbox {
     if (message.kind === "snapshot" && !group.core.hasPendingSnapshot) receiver.finish(id);
     if (message.kind === "preVote") this.#parts.failover.queue.onPreVote(group, message);
     if (quiesce === "ask") quiescing.quiesceIfAgreed(group, message);
-    scheduler.enqueue(group);
+    if (confirmsReads(message)) scheduler.enqueueConfirmation(group);
+    else scheduler.enqueue(group);
   }
 
   /** Whether a message is dropped or delayed because the group's entries wait for their rows (R101). */
@@ -204,6 +211,7 @@ export class Inbox {
       }
     }
     this.#parts.quiescing.wakeRecentlyQuiesced(this.#parts.clock.nowMs());
+    this.#parts.ticks.wake();
   }
 }
 

@@ -1,8 +1,7 @@
-import type { Message, Ready } from "#raft/core";
+import type { Ready } from "#raft/core";
 import type { Clock } from "#runtime";
 import type { Batch, Engine } from "#storage";
 import type { Transport } from "#transport";
-import type { SnapshotDelays } from "../catch-up/snapshot-delays.ts";
 import { agedTarget, compactionTarget } from "../compaction/compaction.ts";
 import type { ManualCompactions } from "../compaction/manual-compactions.ts";
 import type { HostLimits } from "../config.ts";
@@ -28,6 +27,7 @@ import type { SnapshotSender } from "../snapshots/send.ts";
 import type { GroupView } from "../types.ts";
 import type { Applier } from "./apply.ts";
 import type { Deferral } from "./deferral.ts";
+import type { Dispatcher } from "./dispatcher.ts";
 import type { Inbox } from "./inbox.ts";
 import type { Ticks } from "./ticks.ts";
 
@@ -53,11 +53,11 @@ interface TurnParts {
   readonly sender: SnapshotSender;
   readonly receiver: SnapshotReceiver;
   readonly installs: Installs;
-  readonly snapshotDelays: SnapshotDelays;
   readonly liveness: Liveness;
   readonly failover: Failover;
   readonly quiescing: Quiescing;
   readonly deferral: Deferral;
+  readonly dispatcher: Dispatcher;
   readonly confChanges: ConfChanges;
   readonly compactions: ManualCompactions;
   readonly onLeadershipChange?: (view: GroupView) => void;
@@ -127,7 +127,7 @@ export class TurnLoop {
     this.#working = true;
     const ticked = this.#takeInputs();
     const readys = this.#gather();
-    for (const { group, ready } of readys) this.#postNow(group, ready.sendNow, ticked);
+    for (const { group, ready } of readys) this.#parts.dispatcher.sendNow(group, ready.sendNow, ticked);
     const batch = engine.batch();
     const paused = applier.applyCommitted(readys, batch);
     if (failStop.stopped) return;
@@ -193,32 +193,7 @@ export class TurnLoop {
     group.reads.serve();
     this.#parts.quiescing.settle(group);
     this.#noteLeadership(group);
-  }
-
-  /** A tick's heartbeats must reach every follower, so its turn defers nothing. */
-  #postNow(group: Group, messages: readonly Message[], ticked: boolean): void {
-    const { deferral } = this.#parts;
-    const pair = ticked || messages.length < 2 ? undefined : deferral.pairOf(group);
-    for (const message of messages) {
-      if (pair === undefined || !deferral.defers(group, pair, message, messages)) this.#post(group, message);
-    }
-  }
-
-  #post(group: Group, message: Message): void {
-    const node = group.members.nodeOf(message.to);
-    if (node === undefined) return;
-    const { snapshotDelays, sender, outbox, clock, quiescing, deferral } = this.#parts;
-    if (message.kind === "snapshot") {
-      if (!snapshotDelays.delays(group, node, message)) sender.begin(group, node, message);
-      return;
-    }
-    const flag = quiescing.flagOf(group, message);
-    if (flag !== "differs" && group.quiesced && isBareResponse(message)) return;
-    deferral.beforeSend(node, message);
-    outbox.add(node, group.group, message, flag);
-    if (message.kind === "append" && (message.entries?.length ?? 0) > 0) {
-      group.quiescence.noteWrite(clock.nowMs());
-    }
+    this.#parts.ticks.settle(group);
   }
 
   /** Adds the log entries, hard states, creations and removals of all groups to the batch, and submits it. */
@@ -306,8 +281,8 @@ export class TurnLoop {
 
   /** Sends the messages that required durability, and notifies the core of its own write (R2). */
   #acknowledge(group: Group, { sendAfterSync, appendAck }: Ready): void {
-    const { scheduler } = this.#parts;
-    for (const message of sendAfterSync) this.#post(group, message);
+    const { scheduler, dispatcher } = this.#parts;
+    for (const message of sendAfterSync) dispatcher.send(group, message);
     if (appendAck !== undefined) group.core.step({ kind: "appended", ack: appendAck });
     if (group.core.hasReady()) scheduler.enqueue(group);
     if (scheduler.anyDue) this.schedule();
@@ -346,9 +321,4 @@ export class TurnLoop {
 /** Whether anything depends on the Ready's write. Nothing waits for a change of the commit index alone. */
 function waitsForWrite({ ready }: GroupReady): boolean {
   return ready.mustSync || ready.sendAfterSync.length > 0 || (ready.appendAck?.toSelf.length ?? 0) > 0;
-}
-
-/** A response to a quiesce request confirms no lease or read, and the leader treats silence as consent. */
-function isBareResponse({ kind, sentAtMs, context }: Message): boolean {
-  return kind === "heartbeatResponse" && sentAtMs === undefined && context === undefined;
 }

@@ -1,4 +1,4 @@
-import { type Cancel, type Clock, untilNextMultiple } from "#runtime";
+import { type Cancel, type Clock, IdleSampler, untilNextMultiple } from "#runtime";
 import { restFactor } from "#transport";
 import type { LagLimits } from "../catch-up/lag-limits.ts";
 import type { LaggingFollowers } from "../catch-up/lagging-followers.ts";
@@ -19,8 +19,10 @@ import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
 
 const housekeepingEveryMs = 1000;
-/** A node rests after this many ticks without work. */
-const idleTicksMin = 40;
+/** A node rests after this many ticks in a row that nothing needed. */
+const idleTicksMin = 5;
+/** A busier event loop stalls too often for sparse heartbeats, and saves little by a rest. */
+const idleShareMin = 0.5;
 /** An election timeout lasts at least this many round trips. With less than one, no leader would last. */
 const roundTripsPerElection = 1.5;
 /** A leader that takes every fourth tick still sends a heartbeat within any follower's timeout. */
@@ -47,12 +49,16 @@ interface TickParts {
 }
 
 /**
- * Periodic work. The timer only sets a flag; the turn evaluates timeouts after the socket poll (R15). A node
- * without work *rests*: it only checks its peers and its disk, in the wake-up of each heartbeat (R143).
+ * Periodic work. The timer only sets a flag; the turn evaluates timeouts after the socket poll (R15). While no
+ * deadline precedes its next heartbeat, a node *rests*: it ticks only in the wake-up of each heartbeat, and
+ * then passes the omitted ticks to its groups together (R143).
  */
 export class Ticks {
   readonly #parts: TickParts;
   readonly #restMs: number;
+  /** A rest skips no deadline within this time. */
+  readonly #horizonMs: number;
+  readonly #idle: IdleSampler;
   /**
    * The last tick before a rest. Ticks resume in its phase: followers that ticked from their common wake-up
    * would split their votes.
@@ -60,6 +66,10 @@ export class Ticks {
   #phaseMs = 0;
   /** When the tick that has not run yet was due. */
   #dueMs: number | undefined;
+  /** When the latest tick ran, if the timer of the next one was set for a rest. */
+  #restedSinceMs: number | undefined;
+  /** The leaders that quiesce once their followers have acknowledged the appends of the latest tick. */
+  readonly #finishing: Set<Group> = new Set();
   #count = 0;
   #idleTicks = 0;
   #lastHousekeepingMs = 0;
@@ -69,6 +79,8 @@ export class Ticks {
   constructor(parts: TickParts) {
     this.#parts = parts;
     this.#restMs = restFactor * parts.timing.heartbeatMs;
+    this.#horizonMs = this.#restMs + parts.timing.tickMs / 2;
+    this.#idle = new IdleSampler(parts.clock);
   }
 
   start(): void {
@@ -84,11 +96,36 @@ export class Ticks {
     return this.#dueMs !== undefined;
   }
 
-  /** Ends or postpones a rest if anything needs ticks. Each turn calls it. */
+  /** Ends or postpones a rest if the node has work that counts ticks. Each turn calls it. */
   wakeForWork(): void {
-    const { scheduler, quiescing, failover, sender, receiver, lagging } = this.#parts;
-    const hasGroups = scheduler.active.size > 0 || quiescing.isReading || lagging.groups.size > 0;
-    if (hasGroups || failover.isBusy || sender.isSending || receiver.isReceiving) this.wake();
+    const { failover, sender, receiver, lagging } = this.#parts;
+    if (failover.isBusy || sender.isSending || receiver.isReceiving || lagging.groups.size > 0) this.wake();
+  }
+
+  /** Called after a group has been processed. A resting node has no tick soon that would notice its state. */
+  settle(group: Group): void {
+    const { clock, liveness, quiescing } = this.#parts;
+    if (!liveness.isResting) return;
+    const nowMs = clock.nowMs();
+    if (this.#finishing.has(group) && quiescing.quiesceIfIdle(group, nowMs)) this.#finishing.delete(group);
+    if (this.#deadlineOf(group) <= nowMs) this.wake();
+  }
+
+  /**
+   * The time by which a group needs a tick. A leader that only replicates, and a follower that has one, need
+   * none until their contact is an election timeout old. The heartbeats of a rest renew that contact.
+   */
+  #deadlineOf(group: Group): number {
+    const { core, quiescence, reads } = group;
+    if (group.quiesced) return reads.retryDueMs;
+    const isSteady =
+      core.role === "leader" ? quiescence.isOnlyWriting && core.isReplicating : core.leader !== 0;
+    if (!isSteady) return Number.NEGATIVE_INFINITY;
+    const contactMs = Math.max(
+      core.role === "leader" ? core.confirmedMs : core.contactMs,
+      quiescence.sinceMs,
+    );
+    return Math.min(reads.retryDueMs, contactMs + this.#parts.timing.electionMinMs);
   }
 
   wake(): void {
@@ -107,22 +144,38 @@ export class Ticks {
   }
 
   #onTimer(dueMs: number): void {
-    const { clock, liveness, scheduler, timing } = this.#parts;
+    const { clock, scheduler, timing } = this.#parts;
     this.#dueMs ??= dueMs;
-    this.#schedule(liveness.isResting ? untilNextMultiple(clock, this.#restMs) : timing.tickMs);
+    this.#schedule(this.#parts.liveness.isResting ? untilNextMultiple(clock, this.#restMs) : timing.tickMs);
     scheduler.schedule();
   }
 
-  /** A peer that may be suspected before the next check needs the usual ticks, or it would be found late. */
-  #restIfIdle(): void {
-    const { clock, liveness, timing } = this.#parts;
+  /** Rests unless the node is busy, or a group's deadline or a peer's suspicion could be found late. */
+  #planNext(nowMs: number): void {
+    const { liveness, scheduler, quiescing } = this.#parts;
+    const isDue = (group: Group): boolean => this.#deadlineOf(group) < nowMs + this.#horizonMs;
+    const needsTicks =
+      this.#idle.take(nowMs) < idleShareMin ||
+      !liveness.arePeersLiveFor(this.#horizonMs) ||
+      scheduler.active.values().some(isDue) ||
+      quiescing.reading.some(isDue);
+    this.#restedSinceMs = liveness.isResting ? nowMs : undefined;
+    if (needsTicks) return this.wake();
     this.#idleTicks += 1;
-    if (this.#idleTicks < idleTicksMin) return;
-    if (!liveness.arePeersLiveFor(this.#restMs + timing.tickMs / 2)) this.wake();
-    else if (!liveness.isResting) {
-      this.#phaseMs = clock.nowMs();
-      liveness.beginRest();
-    }
+    if (this.#idleTicks < idleTicksMin || liveness.isResting) return;
+    this.#phaseMs = nowMs;
+    liveness.beginRest();
+  }
+
+  /**
+   * The number of ticks that a rest has omitted since the group's timers last restarted, the present one
+   * included. The lateness of a tick never counts (R15).
+   */
+  #restedTicks({ core, quiescence }: Group, dueMs: number): number {
+    // Any other state restarts the timers at an unknown time, and has ended the rest at once.
+    if (this.#restedSinceMs === undefined || core.leader === 0 || core.transferTarget !== 0) return 1;
+    const sinceMs = Math.max(this.#restedSinceMs, quiescence.sinceMs, core.contactMs);
+    return Math.floor((dueMs - sinceMs) / this.#parts.timing.tickMs);
   }
 
   /** Runs in a turn, after the received messages have been stepped. */
@@ -130,9 +183,9 @@ export class Ticks {
     const { clock, scheduler, sender, failover, quiescing, heartbeats, health, transfers, diskSpace } =
       this.#parts;
     const nowMs = clock.nowMs();
-    const lateMs = nowMs - (this.#dueMs ?? nowMs);
+    const dueMs = this.#dueMs ?? nowMs;
+    const lateMs = nowMs - dueMs;
     this.#dueMs = undefined;
-    this.#restIfIdle();
     sender.tick();
     this.#parts.receiver.tick(nowMs);
     if (health.check(lateMs)) {
@@ -147,6 +200,7 @@ export class Ticks {
     this.#parts.retention.tick(nowMs);
     this.#parts.lagLimits.tick(nowMs);
     this.#count += 1;
+    this.#finishing.clear();
     const stride = this.#stride();
     for (const group of scheduler.active) {
       if (group.installing) continue;
@@ -154,15 +208,31 @@ export class Ticks {
       this.#abandonIfLeaderless(group, nowMs);
       // Quiesce before the tick, which may send a heartbeat.
       if (quiescing.quiesceIfIdle(group, nowMs) || failover.queue.defer(group)) continue;
+      if (this.#isFinishing(group, nowMs)) {
+        this.#finishing.add(group);
+        continue;
+      }
       // Every third tick triples the timeouts of a follower that should not lead (R35, R39), and of a
       // transient group (R20). That group's heartbeats still come twice within any follower's timeout.
       const isDelayed = quiescing.isTransient(group) || failover.yields(group);
-      const isTicked = this.#count % (isDelayed ? Math.max(3, stride) : stride) === 0;
-      if (isTicked) group.core.step({ kind: "tick", nowMs });
+      const count = Math.max(1, this.#restedTicks(group, dueMs));
+      const isTicked = count > 1 || this.#count % (isDelayed ? Math.max(3, stride) : stride) === 0;
+      if (isTicked) group.core.step({ kind: "tick", nowMs, count });
       if (group.reads.retry(nowMs) || isTicked) scheduler.enqueue(group);
     }
     heartbeats.refreshIfChanged();
     if (nowMs - this.#lastHousekeepingMs >= housekeepingEveryMs) this.#housekeeping(nowMs);
+    this.#planNext(nowMs);
+  }
+
+  /**
+   * Whether a write has woken this leader during the rest. One follower has just received its entries, and
+   * this turn sends them to the other. The request to quiesce follows, so heartbeats would add nothing.
+   */
+  #isFinishing(group: Group, nowMs: number): boolean {
+    const hasJustWoken = group.quiescence.sinceMs > (this.#restedSinceMs ?? nowMs);
+    const isResting = this.#parts.liveness.isResting && this.#deadlineOf(group) >= nowMs + this.#horizonMs;
+    return group.role === "leader" && hasJustWoken && isResting;
   }
 
   /** Groups take only one of this many ticks, which lengthens their timeouts on slow links (R144). */

@@ -19,6 +19,7 @@ import type { RouteCache } from "../routes/route-cache.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
 import type { KeyTraffic } from "../traffic/key-traffic.ts";
 import type { InFlight, InFlightPermit, Requester } from "./in-flight.ts";
+import type { LateResponses } from "./late-responses.ts";
 import type { PeerHints } from "./peers.ts";
 import type { RetryBudget } from "./retry-budget.ts";
 import { type CallsByShard, ShardCall, type ShardCalls } from "./shard-calls.ts";
@@ -73,8 +74,8 @@ export interface Context {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Called for each attempt that is sent. A watch's long poll is none. */
-  readonly onAttempt?: (() => void) | undefined;
+  /** Undefined in a stateless router, which has no heartbeats. */
+  readonly lateResponses?: LateResponses | undefined;
   readonly rpc: Pick<Rpc, "call" | "send" | "forget">;
   readonly cache: RouteCache;
   readonly peers: PeerHints;
@@ -394,7 +395,7 @@ export abstract class Call extends ShardCall {
     this.latest = attempt;
     this.attempts += 1;
     stats.attempts++;
-    this.context.onAttempt?.();
+    if (attempt.node !== this.context.self) this.context.lateResponses?.expect(attempt);
     rpc.send(addressOf(attempt.node), attempt.isRelayed ? relayMethod : this.method, attempt, bytes);
   }
 
