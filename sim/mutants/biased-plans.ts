@@ -156,6 +156,26 @@ function withPausesOfLeaders(count: number): Bias {
 
 export const withLeadersPaused: Bias = all(withPausesOfLeaders(2), neverQuiescing);
 
+/** Copies of responses reach a leader long after it has been cut off. */
+export const withRepeatedResponses: Bias = all(
+  withStaleLeaders,
+  withNetwork({ duplicate: 0.5, duplicateLateMs: 1500 }),
+);
+
+/** Five voters, of which each pair of neighbours in turn is cut off from the others. */
+export const withMinoritiesOfFive: Bias = all(
+  quickElections,
+  using({ nodes: 5, replicas: 5, clients: 8, keys: 1, thinkMsMax: 30, callTimeoutMs: 50 }),
+  withFaults(
+    every(600, 100, 10, (i) => ({
+      kind: "partition",
+      forMs: 450,
+      side: [i % 5, (i + 1) % 5],
+      bothWays: true,
+    })),
+  ),
+);
+
 /** Few writes, so that most pauses find the group quiesced. */
 export const withIdleLeadersPaused: Bias = all(
   withPausesOfLeaders(12),

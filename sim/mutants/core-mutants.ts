@@ -19,10 +19,12 @@ import {
   withLaggingFollowers,
   withLeadersIsolatedInTurn,
   withLeadersPaused,
+  withMinoritiesOfFive,
   withMoves,
   withOldEntriesResent,
   withPartialPartition,
   withQuickFailover,
+  withRepeatedResponses,
   withSplitVotes,
   withStaleLeaders,
 } from "./biased-plans.ts";
@@ -289,6 +291,26 @@ export const coreMutants: readonly Mutant[] = [
     core: joiningReads(),
   },
   {
+    name: "read-confirmed-by-one-of-four",
+    about: "R18: a leader of five voters takes one follower's response for that of a quorum",
+    plan: withMinoritiesOfFive,
+    core: class extends Core {
+      override step(input: Input): StepResult {
+        if (input.kind !== "message" || input.message.kind !== "heartbeatResponse") return super.step(input);
+        const { from: _, sentAtMs: __, ...response } = input.message;
+        if (response.context !== undefined)
+          for (const from of this.conf.voters) super.step({ ...input, message: { ...response, from } });
+        return super.step(input);
+      }
+    },
+  },
+  {
+    name: "read-confirmed-by-an-earlier-response",
+    about: "R18: a response to any heartbeat confirms the reads that have arrived since it was sent",
+    plan: withRepeatedResponses,
+    core: confirmingLatestReads(),
+  },
+  {
     name: "restarted-leader-kept",
     about: "R20: a follower does not forget a leader whose process has exited",
     plan: withQuickFailover,
@@ -299,6 +321,25 @@ export const coreMutants: readonly Mutant[] = [
     },
   },
 ];
+
+function confirmingLatestReads(): CoreClass {
+  return class extends Core {
+    #latest: string | undefined;
+
+    override step(input: Input): StepResult {
+      const context = this.#latest;
+      const isResponse = input.kind === "message" && input.message.kind === "heartbeatResponse";
+      if (!isResponse || context === undefined) return super.step(input);
+      return super.step({ ...input, message: { ...input.message, context } });
+    }
+
+    override takeReady(): Ready {
+      const ready = super.takeReady();
+      this.#latest = ready.sendNow.find(({ kind }) => kind === "heartbeat")?.context ?? this.#latest;
+      return ready;
+    }
+  };
+}
 
 function joiningReads(): CoreClass {
   return class extends Core {

@@ -29,6 +29,7 @@ function withProbe(Base: CoreClass): ProbedClass {
 
     override step(input: Input): StepResult {
       if (input.kind === "message") this.#probe.onMessage(input.message);
+      if (input.kind === "readIndex") this.#probe.onRead(input.context);
       const result = super.step(input);
       this.#probe.afterStep();
       return result;
@@ -57,6 +58,8 @@ class CoreProbe {
   readonly #disk: string;
   readonly #monitor: Monitor;
   readonly #order = new IndexOrder();
+  /** The lowest right index of each read in flight, by its id. */
+  readonly #readFloors = new Map<string, number>();
   #ledTerm = 0;
   #commit: number;
   /** The last index that the host was given to apply. */
@@ -89,7 +92,7 @@ class CoreProbe {
 
   onReady(ready: Ready): void {
     const group = this.#group;
-    const { committed, logs, splits } = this.#monitor;
+    const { committed, logs, reads, splits } = this.#monitor;
     const { id, storage } = this.#config;
     this.#monitor.check(() => {
       if (ready.snapshot !== undefined)
@@ -98,7 +101,15 @@ class CoreProbe {
       const [first] = ready.append;
       if (first !== undefined) logs.appended(group, ready.append, this.#termBefore(first.index, ready));
       committed.committed(group, ready.committed);
+      for (const { context, index } of ready.readStates) {
+        reads.confirmed(group, index, this.#readFloors.get(context) ?? 0);
+        this.#readFloors.delete(context);
+      }
     });
+  }
+
+  onRead(context: string): void {
+    this.#readFloors.set(context, this.#monitor.reads.floorOf(this.#group));
   }
 
   #termBefore(index: number, { snapshot }: Ready): number | undefined {
@@ -124,6 +135,7 @@ class CoreProbe {
     const moved = commit > this.#commit;
     this.#commit = commit;
     if (moved) monitor.splits.committed(this.#group, commit);
+    if (moved) monitor.reads.committed(this.#group, commit);
     if (role !== "leader") return;
     if (this.#ledTerm !== term) this.#elected(term);
     else if (moved) monitor.check(() => monitor.durability.commitMoved(this.#group, commit, term, conf));

@@ -6,6 +6,7 @@ import { Durability } from "../checker/invariants/durability.ts";
 import { LeaderLease } from "../checker/invariants/leader-lease.ts";
 import { LogMatching } from "../checker/invariants/log-matching.ts";
 import { OneLeaderPerTerm } from "../checker/invariants/one-leader-per-term.ts";
+import { ReadIndexes } from "../checker/invariants/read-indexes.ts";
 import { SplitQuorum } from "../checker/invariants/split-quorum.ts";
 import type { Recorder } from "../checker/past/recorder.ts";
 import { Violation } from "../checker/violation.ts";
@@ -18,6 +19,7 @@ import { Witnessed } from "./witnessed.ts";
 export class Monitor {
   readonly leaders: OneLeaderPerTerm = new OneLeaderPerTerm();
   readonly leases: LeaderLease = new LeaderLease();
+  readonly reads: ReadIndexes = new ReadIndexes();
   readonly logs: LogMatching = new LogMatching();
   readonly committed: CommittedEntries = new CommittedEntries();
   readonly durability: Durability = new Durability();
