@@ -1,7 +1,9 @@
 // @module-tag slow
 import { expect, it } from "vitest";
 import { openApi } from "#router/http";
-import { runFocused } from "../run.ts";
+import { calmLink } from "#transport/testing";
+import { type FocusedRun, runFocused } from "../run.ts";
+import { Api } from "./api.ts";
 import { partCount, planWith, slowLinks } from "./mod.ts";
 
 /** These are served by one process alone, or are another form of an operation that a script uses. */
@@ -25,3 +27,38 @@ it("R144: every operation of the API finishes with a round trip of one second", 
   }
   expect(routesOfApi().filter((route) => !finished.has(route))).toEqual([]);
 }, 600_000);
+
+it.each([1, 2, 4])(
+  "R144: a revocation that is repeated at another node after 6 s ends within 15 s (seed %i)",
+  async (seed) => {
+    let outcome: string | undefined;
+    const phases = async (run: FocusedRun) => {
+      await run.form();
+      const api = new Api(run, run.world.random.fork("a"));
+      await run.complete("the revocation ends", 60_000, async () => {
+        const { id: lease } = await api.call<{ id: string }>("POST /v1/leases", { body: { ttl: "1h" } });
+        for (const key of "abcdef") {
+          const put = { key: `leased/${key}`, value: "1", lease };
+          await api.call("POST /v1/txn", { body: { then: [{ put }] } });
+        }
+        run.cluster.setNetwork({ ...calmLink, ...run.plan.network });
+        await run.sleep(2_000);
+        // The leader of the lease's shard starts its own cleanup meanwhile, with the shortest limit.
+        for (const [attempt, timeoutMs] of [6_000, 9_000].entries()) {
+          outcome = undefined;
+          const { leases } = run.cluster.nodes[(seed + attempt) % 3]!.process!.services;
+          leases.revoke({ lease, timeoutMs }, ({ kind }) => (outcome = kind));
+          while (outcome === undefined) await run.sleep(50);
+          if (outcome === "revoked") break;
+        }
+        return outcome;
+      });
+    };
+    const size = { nodes: 3, shards: 3, statelessRouters: 0, early: false };
+    const plan = () => ({ ...planWith(seed, 700), ...size });
+    const { violation, report } = await runFocused({ ...slowLinks, plan, phases }, seed);
+    expect(violation, report).toBeUndefined();
+    expect(outcome).toBe("revoked");
+  },
+  120_000,
+);

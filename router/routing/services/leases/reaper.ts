@@ -17,8 +17,14 @@ const retryMs = 500;
 const listDelayMs = 3_000;
 /** While more leases of a burst are being read, a shard's next transaction waits this long for them. */
 const gatherMs = 100;
+const callMsMax = 27_000;
 /** The timeout of each call. The first is short, because other leases may share its queue or transaction. */
-const callLimits: StepLimits = { name: "a step of the cleanup", firstMs: 1_000, maxMs: 27_000 };
+const callLimits: StepLimits = { name: "a step of the cleanup", firstMs: 1_000, maxMs: callMsMax };
+/**
+ * A deletion may take this many times as long as the read of its list. One that is abandoned leaves locks,
+ * which delay the revoking router's own deletion until they are settled (R144).
+ */
+const readsPerDeletion = 16;
 /** The timeout of a list's deletion. After a failure the lease is cleaned again. */
 const listTimeoutMs = 3_000;
 /** Limits of the attempts in progress: those that read their list, and the memory of all. */
@@ -192,13 +198,17 @@ export class Reaper {
   ): Procedure<DeletionOutcome | { readonly kind: "alive" }> {
     const { lease, lastFailure } = cleanup;
     const reads = this.#reads.within(timeoutMs);
+    const { clock } = this.#backend;
     let list: MemberList | undefined;
+    let readMs: number;
     this.#opening += 1;
     try {
       // No attach succeeds after the end, so a list that is read afterwards is complete.
       if (cleanup.report !== "ended" && (yield* reads.read(leaseRowKey("lease", lease))) !== undefined)
         return { kind: "alive" };
+      const startMs = clock.nowMs();
       list = yield* readMembers(reads, lease);
+      readMs = clock.nowMs() - startMs;
     } finally {
       this.#opening -= 1;
       this.#places.push(release);
@@ -227,7 +237,8 @@ export class Reaper {
           resume(outcome);
         };
         const leasesMax = cleanup.leasesPerTxn;
-        this.#deletions.add({ lease, keys, lockDelayMs, withList, leasesMax, timeoutMs, done });
+        const deletionMs = Math.max(timeoutMs, Math.min(readsPerDeletion * readMs, callMsMax));
+        this.#deletions.add({ lease, keys, lockDelayMs, withList, leasesMax, timeoutMs: deletionMs, done });
       });
     } finally {
       this.#openBytes -= bytes;
