@@ -97,7 +97,7 @@ export interface RouterOptions {
   readonly lastSeenMs: (node: NodeId) => number | undefined;
   /** Whether that packet has said that the node has no CPU time left. Default: never. */
   readonly isSaturated?: (node: NodeId) => boolean;
-  /** Ends the node's rest. Its heartbeats are what notices a leader that dies during a call (R143). */
+  /** Ends the node's rest, so that its heartbeats notice a leader that has died during a call (R143). */
   readonly onLateResponse?: (() => void) | undefined;
 }
 

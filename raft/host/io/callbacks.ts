@@ -1,8 +1,8 @@
 import type { FailStop } from "./fail-stop.ts";
 
 /**
- * Defers callbacks to the end of the turn. A callback may make another request, remove the replica or stop
- * the host, so none may run while a group is being processed.
+ * Defers callbacks to the end of a turn, or of the confirmation of reads. A callback may make another
+ * request, remove the replica or stop the host, so none may run while a group is being processed.
  */
 export class CallbackQueue {
   readonly #failStop: FailStop;

@@ -25,7 +25,7 @@ const records = {
     roundTrips: "RoundTripReport | undefined",
     /** The node is much slower than its peers (R39). */
     isSlow: "boolean | undefined",
-    /** The node has no work, so its peers may send heartbeats less often (R143). */
+    /** The node rests, so its peers may send heartbeats less often (R143). */
     isResting: "boolean | undefined",
     /** Its next heartbeat follows after the longer interval of a rest. */
     isSparse: "boolean | undefined",

@@ -73,7 +73,7 @@ export class Liveness {
     this.#transport.heartbeat([...peers].map(addressOf), body);
   }
 
-  /** Whether this node has no work (R143). */
+  /** Whether this node needs no tick between its heartbeats (R143). */
   get isResting(): boolean {
     return this.#isResting;
   }

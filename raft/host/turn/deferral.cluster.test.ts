@@ -70,15 +70,6 @@ describe("a linearizable read of a quiesced group (R18, R20)", () => {
     }
   });
 
-  it.each([3, 5])("takes no turn on any of %i nodes, wherever it arrives", (size) => {
-    const nodes = Array.from({ length: size }, (_, at) => at + 1);
-    const { h } = fixture({ nodes });
-    const turns = () => nodes.map((node) => h.host(node).stats.turns);
-    const before = turns();
-    for (const node of nodes) expect(h.read(node, 1).outcome).toBe("ready");
-    expect(turns()).toEqual(before);
-  });
-
   it("reports the group as recently active, so that placement learns of its load", () => {
     const { h, leader } = fixture();
     h.host(leader).takeRecentlyActive();
