@@ -295,10 +295,10 @@ export class Core {
     if (this.#raft.role === "leader") this.#raft.shareCommit();
   }
 
-  /** Records that the host has sent the commit index to a member, so that a read need not send it again. */
-  noteCommitSent(id: number): void {
+  /** Records which commit index the host has sent to a member, so that a read sends it only if necessary. */
+  noteCommitSent(id: number, commit: number = this.commit): void {
     const peer = this.#raft.peer(id);
-    if (peer !== undefined) peer.sentCommit = Math.min(peer.match, this.#raft.log.committed);
+    if (peer !== undefined) peer.sentCommit = Math.min(peer.match, commit);
   }
 
   // ---- Configuration

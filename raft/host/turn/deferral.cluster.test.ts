@@ -122,6 +122,30 @@ describe("a linearizable read of a quiesced group (R18, R20)", () => {
   });
 });
 
+describe("the first follower of a resting leader", () => {
+  it("applies the writes of a rest together, and takes no turn for the reads between them", () => {
+    const { h, leader, first } = fixture();
+    for (const text of ["a", "b", "c"]) {
+      h.put(1, text);
+      const { turns } = h.host(first).stats;
+      expect(h.read(leader, 1).commands).toContain(text);
+      expect(h.host(first).stats.turns).toBe(turns);
+    }
+    expect(h.machine(first, 1).commands()).toEqual(["tick"]);
+    h.run(restFactor * defaultTiming.heartbeatMs + tickMs);
+    expect(h.machine(first, 1).commands()).toEqual(["tick", "a", "b", "c"]);
+  });
+
+  it("gets the commit index for its own read at once (R18)", () => {
+    const { h, leader, first } = fixture();
+    for (const text of ["a", "b"]) h.put(1, text);
+    h.read(leader, 1);
+    const startMs = h.clock.nowMs();
+    expect(h.read(first, 1).commands).toEqual(["tick", "a", "b"]);
+    expect(h.clock.nowMs() - startMs).toBeLessThan(hedgeMs);
+  });
+});
+
 describe("the follower that the quorum does not need", () => {
   it("gets the entries of a tick in one append, and applies them without another message", () => {
     const { h, sent, first, second } = fixture();

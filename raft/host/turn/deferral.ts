@@ -24,6 +24,7 @@ const deferredBytesMax = 64 * 1024;
 /** The followers of a group with three voters. The leader and `first` form the quorum. */
 export interface Pair {
   readonly first: ReplicaId;
+  readonly firstNode: NodeId;
   readonly second: ReplicaId;
   readonly secondNode: NodeId;
 }
@@ -95,8 +96,8 @@ export class Deferral {
       return undefined;
     }
     return order.firstNode === oneNode
-      ? { first: one, second: other, secondNode: otherNode }
-      : { first: other, second: one, secondNode: oneNode };
+      ? { first: one, firstNode: oneNode, second: other, secondNode: otherNode }
+      : { first: other, firstNode: otherNode, second: one, secondNode: oneNode };
   }
 
   /**
@@ -118,6 +119,18 @@ export class Deferral {
     this.#watched.push(deferred);
     this.#setTimer(this.#parts.liveness.isResting ? restingHedgeMs : hedgeMs);
     return true;
+  }
+
+  /**
+   * A resting leader defers the commit index for the first follower too. That follower would apply the
+   * previous write while a request waits for its response, and it applies several at once for little more.
+   */
+  forFirst(group: Group, { first, firstNode }: Pair, message: Message): Message {
+    const { clock, liveness } = this.#parts;
+    if (!liveness.isResting || group.quiesced || !isDeferrable(message)) return message;
+    if (clock.nowMs() - this.#peerOf(firstNode).readMs < readerMs) return message;
+    group.core.noteCommitSent(first, 0);
+    return { ...message, commit: 0 };
   }
 
   /** Keeps appends in order, and sends the entries for which a follower's read would wait. */

@@ -32,7 +32,9 @@ export class Dispatcher {
     const { deferral } = this.#parts;
     const pair = ticked || messages.length < 2 ? undefined : deferral.pairOf(group);
     for (const message of messages) {
-      if (pair === undefined || !deferral.defers(group, pair, message, messages)) this.send(group, message);
+      if (pair === undefined) this.send(group, message);
+      else if (message.to === pair.first) this.send(group, deferral.forFirst(group, pair, message));
+      else if (!deferral.defers(group, pair, message, messages)) this.send(group, message);
     }
   }
 
