@@ -111,7 +111,7 @@ describe("moving a replica", () => {
     expect(most).toBe(1);
   });
 
-  it("leaves a healthy shard whenever it is cancelled", () => {
+  it("leaves a healthy shard whenever it is cancelled, and is done if and only if it took effect", () => {
     for (let waitMs = 0; waitMs <= 600; waitMs += 60) {
       const h = stableCluster(four, 4);
       const { id, from, to } = someMove(h);
@@ -122,6 +122,7 @@ describe("moving a replica", () => {
       else expect(response).toMatchObject({ code: "conflict" });
       settle(h);
       expect(h.on(id)).toHaveLength(3);
+      expect(h.operationBody(operation)?.state).toBe(h.on(id).includes(to) ? "done" : "cancelled");
     }
   });
 });

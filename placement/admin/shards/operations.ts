@@ -2,6 +2,7 @@ import type { ApiType } from "#proto";
 import { operatorCancel, startsHold } from "../../model/balancing-hold.ts";
 import type { Model } from "../../model/model.ts";
 import type { JobRow, OperationRow } from "../../state/records.ts";
+import { isIrrevocable } from "../../state/state.ts";
 import { type AdminContext, type Respond, submit } from "../request/context.ts";
 import { AdminError, type Parameters } from "../request/parameters.ts";
 import { holdView, jobView, operationView } from "../views/views.ts";
@@ -24,9 +25,9 @@ export function cancelOperation(context: AdminContext, parameters: Parameters, r
   if (row === undefined) throw new AdminError("not_found", `operation ${id} not found`);
   if (row.state !== "running") throw new AdminError("conflict", `operation ${id} is ${row.state}`);
   if ("rollback" in row) throw new AdminError("conflict", `operation ${id} is being rolled back`);
-  // The record would say that the shard is whole.
-  if ("steps" in row && row.steps[row.at]?.kind === "split")
-    throw new AdminError("conflict", `operation ${id} has ordered its split, which can no longer be stopped`);
+  // The record would deny a change that takes effect (ADR 141). The moves of a merge only prepare its change.
+  if ("steps" in row && row.kind !== "merge" && isIrrevocable(row))
+    throw new AdminError("conflict", `operation ${id} can no longer be stopped: wait for its end`);
   const detail = operatorCancel;
   const end = { state: "cancelled", finishedMicros: context.model.wallMicros, detail } as const;
   const isJob = "tasks" in row;
