@@ -6,12 +6,12 @@ export const settingMeanings = {
   split_bytes:
     "A shard that is larger than this is split. Key history counts only while `history_disk_percent` is 0.",
   split_qps:
-    "A shard that sustains more requests per second than this, summed over its replicas, is split if that spreads its load over more nodes. The shard of a saturated node is split at any rate, unless this is above 30000.",
+    "A shard that sustains more requests per second than this, summed over its replicas, is split if less busy nodes that hold none of its replicas can take parts. The shard of a saturated node is split at any rate if that adds capacity, unless this is above 30000.",
   merge_bytes:
     "With `merge_enabled`, two adjacent shards are merged if together they are smaller than this and than half of `split_bytes`, and serve less than half of `split_qps`.",
   merge_enabled: "Whether small adjacent shards are merged automatically.",
   merge_empty:
-    "Whether adjacent shards are merged, even without `merge_enabled`, after they have become empty, or after the load for which they were split has been gone for ten minutes. A new cluster starts with `true`.",
+    "Whether adjacent shards are merged, even without `merge_enabled`, after they have become empty, or after their split by load has added no capacity for ten minutes. A new cluster starts with `true`.",
   rebalance_enabled:
     "Whether the cluster is rebalanced in the background. Repairs and changes that an operator requests run regardless.",
   max_concurrent_moves:

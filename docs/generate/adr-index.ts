@@ -14,7 +14,7 @@ const numbersByHeading: Readonly<Record<string, readonly number[]>> = {
   "Messages between nodes (`transport`)": [14, 94],
   "Writes, transactions and reads (`shard`)": [7, 9, 19, 25, 28, 30, 40, 45, 67, 103],
   "Key history and change logs (`shard`)": [10, 46, 47, 110, 129],
-  "Placement (`placement`)": [3, 26, 35, 53, 54, 66, 92, 93, 95, 96, 97, 108, 111, 116, 127, 141],
+  "Placement (`placement`)": [3, 26, 35, 53, 54, 66, 92, 93, 95, 96, 97, 108, 111, 116, 127, 141, 142],
   "Routing and the HTTP API (`router`)": [6, 11, 29, 31, 48, 49, 55, 56, 58, 59, 60, 68, 100, 135, 138, 140],
   "Redis and Consul (`router/compat`)": [22, 44, 117, 120, 124, 136],
   "The life of a node and a cluster (`node`)": [13, 17, 32, 43, 61, 69, 71, 91, 101, 126, 130],

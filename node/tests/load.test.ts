@@ -67,9 +67,9 @@ describe("load leaves a saturated node (R124)", () => {
   });
 
   const value = Buffer.from("v");
-  function write(cluster: TestCluster, keyOf: (number: number) => string): void {
+  function write(cluster: TestCluster, keyOf: (number: number) => string, perSecond = 85): void {
     const names = [...cluster.nodes.keys()];
-    offer(cluster, 45, 85, (number) => {
+    offer(cluster, 45, perSecond, (number) => {
       const op = { kind: "put", key: Buffer.from(keyOf(number)), value, contentType: "text/plain" } as const;
       const txn = { mode: "atomic", if: [], then: [op], else: [] } as const;
       cluster
@@ -78,12 +78,17 @@ describe("load leaves a saturated node (R124)", () => {
     });
   }
 
-  it("a shard far below split_qps is split", () => {
+  it("writes far below split_qps split a shard, but only once further nodes can share them (R145)", () => {
     const cluster = clusterOf(["n1", "n2", "n3"], 1);
-    write(cluster, (number) => `key/${(number * 7919) % 1000}`);
-    const leaders = [...cluster.model!.shards.values()].map(({ leader }) => leader?.nodeId);
-    expect(new Set(leaders).size).toBeGreaterThan(1);
-    for (const { cpu } of cluster.nodes.values()) expect(cpu.busyShare).toBeLessThan(0.9);
+    const keyOf = (number: number): string => `key/${(number * 7919) % 1000}`;
+    write(cluster, keyOf);
+    expect(changesOf(cluster, "split")).toBe(0);
+    expect(nodesOf(cluster).map(({ saturation }) => saturation?.cause)).toContain("no_room");
+    for (const name of ["n4", "n5"]) cluster.start(name, { cpu });
+    // No node could lead the whole shard at this rate.
+    write(cluster, keyOf, 130);
+    expect(changesOf(cluster, "split")).toBeGreaterThan(0);
+    for (const { replicas } of nodesOf(cluster)) expect(replicas).toBeGreaterThan(0);
   });
 
   it.each([

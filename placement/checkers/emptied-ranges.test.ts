@@ -64,12 +64,12 @@ it.each<[string, Spec[], string]>([
   ["keep their windows", [{}, {}], "merge"],
   ["wait while the first is at its byte limit", [limited("shard_limit"), {}], "none"],
   ["wait while the budget has shortened only the second", [{}, limited("budget")], "none"],
-])("R121: the quiet parts of a split by load %s", (_, specs, want) => {
+])("R121: the needless parts of a split by load %s", (_, specs, want) => {
   const small = { keys: 1_000, bytes: size / 5, versionBytes: 1 };
   const model = pair(specs.map((spec) => ({ ...small, ...spec })));
   for (const id of [2, 3, 4]) Object.assign(model.nodes.get(id)!, { usable: false, clockBad: true });
   expect(decisionOf(model)).toBe("none");
-  expect(decisionOf({ ...model, quietParts: new Set([2]) })).toBe(want);
+  expect(decisionOf({ ...model, needlessParts: new Set([2]) })).toBe(want);
 });
 
 it("R121: no shard with history merges without a budget", () => {

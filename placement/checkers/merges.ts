@@ -1,5 +1,5 @@
 /**
- * Chooses the automatic merges (ADRs 66, 96 and 111).
+ * Chooses the automatic merges (ADRs 96, 111 and 142).
  * @module
  */
 import { equalBytes, type GroupId, keepsHistory, type NodeId } from "#proto";
@@ -8,7 +8,13 @@ import { triggerShare } from "../history/cutoffs.ts";
 import { recentOperations } from "../model/cooldowns.ts";
 import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
-import { boundaryOf, quietSinceElectionMsMin, shareOfSplitLoad } from "../model/quiet-parts.ts";
+import {
+  boundaryOf,
+  gainNothingApart,
+  needlessSinceElectionMsMin,
+  shareOfSplitLoad,
+} from "../model/needless-parts.ts";
+import { otherNodes } from "../model/split-gain.ts";
 import { automatic, beginMerge, beginSplit, splitAt } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { isNearlyFull } from "../planner/disks.ts";
@@ -22,6 +28,8 @@ import { mayBeEmptied, type Preparation, prepareEmptied, wouldLosePast } from ".
 const cooldownMs = 600_000;
 /** The delay before a merge of empty shards is retried. */
 const retryMs = 10_000;
+/** A merged shard looks idle until it and its nodes have averaged its load. */
+const remeasuredMs = 15_000;
 /** Two shards merge automatically only if together they stay below this fraction of the split thresholds. */
 const splitHeadroom = 0.5;
 /** A shard with more writes is in use even if it has no key, as that of a queue whose workers keep up. */
@@ -35,8 +43,10 @@ interface Policy {
   /** How long the shards of this finished split or merge are left alone. */
   cooldownMs(operation: OperationRow): number;
   prepare(model: Model, first: GroupModel, second: GroupModel): Preparation;
-  /** The number of shards that a keyspace keeps. */
-  shardsMin(model: Model): number;
+  /** Whether the load of two shards lets them merge. */
+  allowsLoad(model: Model, first: GroupModel, second: GroupModel): boolean;
+  /** The number of shards that the keyspace of this shard keeps. */
+  shardsMin(model: Model, shard: GroupModel): number;
 }
 
 const emptyShards: Policy = {
@@ -52,6 +62,7 @@ const emptyShards: Policy = {
   },
   prepare: (model, ...shards) =>
     readyIf(shards.every((shard) => (loadOf(model, shard)?.writesPerSecond ?? 0) <= emptyWritesPerSecondMax)),
+  allowsLoad: areQuiet,
   shardsMin: usableNodes,
 };
 
@@ -61,19 +72,20 @@ const emptiedShards: Policy = {
   accepts: mayBeEmptied,
   cooldownMs: (operation) => (operation.state === "done" ? emptyShards.cooldownMs(operation) : retryMs),
   prepare: prepareEmptied,
+  allowsLoad: areQuiet,
   // Each further shard would cost a list of the range one call.
   shardsMin: () => 1,
 };
 
-/** A boundary divides no load if one of its sides is quiet, so only the second shard's past counts. */
-const quietParts: Policy = {
-  adjective: "no longer busy after a split by load",
+const needlessParts: Policy = {
+  adjective: "parts of a split by load that adds no capacity",
   concurrentMax: emptyShards.concurrentMax,
   accepts: (_, { lead, descriptor }) => lead?.descriptor.epoch.version === descriptor.epoch.version,
-  // The quiet time keeps a new boundary for longer.
-  cooldownMs: (operation) => Math.min(emptiedShards.cooldownMs(operation), quietSinceElectionMsMin),
+  // The tracker keeps a new boundary for longer. A failed merge has paused the writes of a shard in use.
+  cooldownMs: ({ kind, state }) =>
+    kind === "merge" && state !== "done" ? needlessSinceElectionMsMin : remeasuredMs,
   prepare(model, first, second) {
-    if (model.quietParts?.has(second.id) !== true || !fitInOneShard(model, first, second))
+    if (model.needlessParts?.has(second.id) !== true || !fitInOneShard(model, first, second))
       return { kind: "blocked" };
     const sides = [
       { shard: first, other: second },
@@ -81,7 +93,10 @@ const quietParts: Policy = {
     ];
     return readyIf(!hasHistory(first) || !sides.some((side) => wouldLosePast(model, side)));
   },
-  shardsMin: usableNodes,
+  allowsLoad: (model, first, second) =>
+    areQuiet(model, first, second) || gainNothingApart(model, first, second),
+  // A load that returns then finds a shard on every node, and nothing has to be copied.
+  shardsMin: (model, shard) => (otherNodes(model, shard).length > 0 ? usableNodes(model) : 1),
 };
 
 const smallShards: Policy = {
@@ -93,8 +108,13 @@ const smallShards: Policy = {
     readyIf(
       fitInOneShard(model, first, second) && bytesOf(first) + bytesOf(second) < model.settings.merge_bytes,
     ),
+  allowsLoad: areQuiet,
   shardsMin: usableNodes,
 };
+
+function areQuiet(model: Model, first: GroupModel, second: GroupModel): boolean {
+  return shareOfSplitLoad(model, [first, second]) < splitHeadroom;
+}
 
 function hasHistory({ keyspace }: GroupModel): boolean {
   return keyspace !== undefined && keepsHistory(keyspace);
@@ -112,15 +132,15 @@ function readyIf(isReady: boolean): Preparation {
 }
 
 /**
- * Merges adjacent shards of one tier. `merge_empty` merges empty ones and the quiet parts of splits by load,
- * and `merge_enabled` small ones. A keyspace keeps its pinned boundaries.
+ * Merges adjacent shards of one tier. `merge_empty` merges empty ones and the needless parts of splits by
+ * load, and `merge_enabled` small ones. A keyspace keeps its pinned boundaries.
  */
 export const checkMerges: Checker = (model) => {
   const { merge_empty, merge_enabled } = model.settings;
-  const hasQuietPart = (model.quietParts?.size ?? 0) > 0;
+  const hasNeedlessPart = (model.needlessParts?.size ?? 0) > 0;
   const policies = [
     ...(merge_empty ? [emptyShards, emptiedShards] : []),
-    ...(merge_empty && hasQuietPart ? [quietParts] : []),
+    ...(merge_empty && hasNeedlessPart ? [needlessParts] : []),
     ...(merge_enabled ? [smallShards] : []),
   ];
   for (const policy of policies) {
@@ -137,23 +157,23 @@ function planMerges(model: Model, policy: Policy): Command[] {
   const candidates = [...model.shards.values()].filter((shard) => policy.accepts(model, shard));
   const pairs = adjacentPairs(model, candidates);
   if (pairs.length === 0) return [];
-  const surplus = surplusShards(model, policy);
+  const counts = shardCounts(model);
   const limiter = new MoveLimiter(model);
   const excluded = shardsInCooldown(model, policy);
   const commands: Command[] = [];
   for (const [first, second] of pairs) {
     const { keyspace } = first.descriptor;
-    const spare = surplus.get(keyspace) ?? 0;
-    if (spare <= 0 || excluded.has(first.id) || excluded.has(second.id)) continue;
+    const count = counts.get(keyspace) ?? 0;
+    if (count <= 1 || excluded.has(first.id) || excluded.has(second.id)) continue;
     const command = nextOperation(model, policy, first, second);
-    if (command === undefined) continue;
+    if (command === undefined || count <= policy.shardsMin(model, first)) continue;
     // A merge that waited for the limiter would keep other operations from both shards.
     if (command.move !== undefined && !limiter.has(command.move)) continue;
     if (command.move !== undefined) limiter.take(command.move);
     commands.push(automatic(command, "size"));
     if (running + commands.length === policy.concurrentMax) break;
     excluded.add(first.id).add(second.id);
-    surplus.set(keyspace, spare - 1);
+    counts.set(keyspace, count - 1);
   }
   return commands;
 }
@@ -171,7 +191,7 @@ function nextOperation(
     "the shards of a merge meet at one boundary",
   );
   const preparation = policy.prepare(model, first, second);
-  if (preparation.kind === "blocked" || !mayMerge(model, first, second)) return undefined;
+  if (preparation.kind === "blocked" || !mayMerge(model, policy, first, second)) return undefined;
   if (preparation.kind === "split") {
     const { shard, boundary } = preparation;
     const reason = `shards ${first.id} and ${second.id} share an emptied range, which can merge after this split`;
@@ -244,29 +264,25 @@ function adjacentPairs(
   });
 }
 
-/**
- * Counts the shards that each keyspace may lose now: those beyond the policy's minimum. A keyspace with a
- * running merge has none, because its deletion needs a moment without one.
- */
-function surplusShards(model: Model, policy: Policy): Map<number, number> {
-  const kept = Math.max(1, policy.shardsMin(model));
-  const surplus = new Map<number, number>();
+/** Counts the shards of each keyspace. It omits one with a running merge, whose deletion needs a pause. */
+function shardCounts(model: Model): Map<number, number> {
+  const counts = new Map<number, number>();
   const merging = new Set<number>();
   for (const { descriptor, operation } of model.shards.values()) {
     if (operation?.kind === "merge") merging.add(descriptor.keyspace);
-    surplus.set(descriptor.keyspace, (surplus.get(descriptor.keyspace) ?? -kept) + 1);
+    counts.set(descriptor.keyspace, (counts.get(descriptor.keyspace) ?? 0) + 1);
   }
-  for (const keyspace of merging) surplus.delete(keyspace);
-  return surplus;
+  for (const keyspace of merging) counts.delete(keyspace);
+  return counts;
 }
 
-function mayMerge(model: Model, first: GroupModel, second: GroupModel): boolean {
+function mayMerge(model: Model, policy: Policy, first: GroupModel, second: GroupModel): boolean {
   const { state } = model;
   return (
     isFree(model, first) &&
     isFree(model, second) &&
     tierOfShard(state, first.id) === tierOfShard(state, second.id) &&
-    shareOfSplitLoad(model, [first, second]) < splitHeadroom
+    policy.allowsLoad(model, first, second)
   );
 }
 

@@ -1,12 +1,25 @@
-import { equalBytes, isSameEpoch, type LeadReport, type ShardDescriptor } from "#proto";
+import {
+  equalBytes,
+  type GroupId,
+  isSameEpoch,
+  type LeadReport,
+  type NodeId,
+  type ShardDescriptor,
+} from "#proto";
+import { selectPlanned } from "../model/cohorts.ts";
 import { type RecentOperation, recentOperations } from "../model/cooldowns.ts";
+import { areNodesStarting, targetsFor } from "../model/eligibility.ts";
 import { isSizedByLiveData } from "../model/live-sizes.ts";
-import { coresOf, loadOf, samplingReplica, usableNodes } from "../model/load.ts";
+import { coresOf, loadOf, samplingReplica } from "../model/load.ts";
 import { recentSplitChildren } from "../model/load-moves.ts";
 import { type Checker, type GroupModel, isIdle, type Model, unsteadyShards } from "../model/model.ts";
+import { isQuiet } from "../model/needless-parts.ts";
 import { liveBytes } from "../model/report-changes.ts";
+import { otherNodes } from "../model/split-gain.ts";
 import { isUnsplittable } from "../model/unsplittable.ts";
 import { automatic, beginSplit, splitAt } from "../operators/create.ts";
+import { buildLayout } from "../planner/build-layout.ts";
+import type { Layout } from "../planner/layout.ts";
 import type { Command, CommandOf } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 
@@ -22,8 +35,12 @@ const loadCooldownMs = 60_000;
 const averagedMs = 10_000;
 /** A shard is split by load only if it has more than this multiple of one node's share of all load. */
 const nodeSharesMin = 4 / 3;
+/** A node has room for a part if it is at most this fraction as busy as the shard's own nodes. */
+const roomyFactor = 3 / 4;
 /** The sample of a shard's requests is too small to place more boundaries. */
 const loadWaysMax = 4;
+/** For this long, the parts of a split by load are divided further, wherever they have moved meanwhile. */
+const finishingMs = 60_000;
 /** A `split_qps` above this is meant to prevent splits by load, so an overloaded node causes none either. */
 const splitRateMax = 30_000;
 
@@ -83,19 +100,21 @@ export const checkSplits: Checker = (model) => {
   const { split_qps: rateMax } = model.settings;
   const splits = recentSplits(model);
   const failed = splits.filter(({ row }) => row.state === "failed");
+  const parts = unfinishedParts(model);
   const commands: Command[] = [];
   const busy: GroupModel[] = [];
   for (const shard of model.shards.values()) {
     if (shard.lead === undefined) continue;
     const bySize = splitBySize(model, shard, shard.lead);
     const isLarge = bySize !== undefined;
-    if (!isLarge && sustainedRate(model, shard) <= rateMax) continue;
+    if (!isLarge && sustainedRate(model, shard) <= rateMax && !parts.has(shard.id)) continue;
     if (!isIdle(shard)) continue;
     if (isUnsplittable(shard) || failed.some((split) => postpones(split, shard, isLarge))) continue;
     if (isLarge) commands.push(automatic(bySize, "size"));
     else if (samplingReplica(model, shard)?.indivisible === undefined) busy.push(shard);
   }
-  if (busy.length > 0 && !areRatesReset(model, splits)) commands.push(...splitsByLoad(model, busy));
+  if (busy.length > 0 && !areRatesReset(model, splits))
+    commands.push(...loadSplits(model, splitsForOtherNodes(model, busy, parts)));
   return commands.slice(0, startableSplits(model));
 };
 
@@ -127,19 +146,54 @@ function splitBySize(
   return beginSplit(shard, reason, splitAt(shard, [boundary]));
 }
 
+/** The busy parts of recent splits by load. One split makes too few for more than `loadWaysMax` nodes. */
+function unfinishedParts(model: Model): Set<GroupId> {
+  const parts = allowsOverloadSplits(model) ? recentSplitChildren(model, finishingMs, "load") : [];
+  const shards = [...parts].flatMap((id) => model.shards.get(id) ?? []);
+  return new Set(shards.filter((shard) => !isQuiet(model, shard)).map(({ id }) => id));
+}
+
 /**
- * Divides each shard into parts of about one node's share of all load. Smaller parts would use no further
- * node, and fewer writes would share each log entry (ADR 66).
+ * Divides the shards that other nodes could share into parts of about one node's share of all load. Smaller
+ * parts would use no further node, and fewer writes would share each log entry (R145).
  */
-function splitsByLoad(model: Model, busy: readonly GroupModel[]): Command[] {
+function splitsForOtherNodes(
+  model: Model,
+  busy: readonly GroupModel[],
+  parts: ReadonlySet<GroupId>,
+): LoadSplit[] {
   const total = [...model.shards.values()].reduce((sum, shard) => sum + coresOf(model, shard), 0);
+  const targets = targetsFor(model, "busyPart");
+  let layout: Layout | undefined;
   return busy.flatMap((shard) => {
-    const nodeShares = total === 0 ? 0 : (coresOf(model, shard) / total) * usableNodes(model);
-    if (nodeShares <= nodeSharesMin) return [];
+    const others = otherNodes(model, shard).filter((node) => targets.has(node));
+    const nodes = shard.descriptor.replicas.length + others.length;
+    const nodeShares = total === 0 ? 0 : (coresOf(model, shard) / total) * nodes;
+    if (others.length === 0 || nodeShares <= nodeSharesMin) return [];
+    if (parts.has(shard.id)) {
+      const reason = `shard ${shard.id} still has ${nodeShares.toFixed(1)} times a node's share of the load after a split`;
+      return { shard, nodeShares, reason };
+    }
+    const planned = busy.map(({ id }) => ({ shard: id }));
+    layout ??= buildLayout(model, { background: true, select: (all) => selectPlanned(all, planned) });
+    if (!couldSpread(layout, shard, others)) return [];
     const rate = Math.round(sustainedRate(model, shard));
     const reason = `shard ${shard.id} serves ${rate} requests/s, more than split_qps (${model.settings.split_qps})`;
-    return beginLoadSplit({ shard, nodeShares, reason });
+    return { shard, nodeShares, reason };
   });
+}
+
+/**
+ * Whether each replica could give a part to a node with room. A node that had to keep all parts would still
+ * apply every write.
+ */
+function couldSpread(layout: Layout, { id }: GroupModel, others: readonly NodeId[]): boolean {
+  const { cpu } = layout;
+  const shard = layout.shards.get(id);
+  if (shard === undefined) return false;
+  const meanBusy = shard.on.reduce((sum, node) => sum + cpu.busy(node), 0) / shard.on.length;
+  const roomy = others.filter((node) => cpu.busy(node) <= roomyFactor * meanBusy);
+  return shard.on.every((from) => roomy.some((to) => layout.allowsMove(shard, from, to)));
 }
 
 function beginLoadSplit({ shard, nodeShares, reason }: LoadSplit): Command {
@@ -163,6 +217,8 @@ export function allowsOverloadSplits({ settings }: Model): boolean {
 
 /** Begins as many of the splits as may run now. */
 export function loadSplits(model: Model, splits: readonly LoadSplit[]): Command[] {
+  // The number of parts depends on the number of nodes.
+  if (areNodesStarting(model)) return [];
   return splits.slice(0, startableSplits(model)).map((split) => beginLoadSplit(split));
 }
 

@@ -8,7 +8,7 @@ import { leaderWaitMs } from "../state/failures.ts";
 import { subjects } from "../state/recent-moves.ts";
 import { failureCooldownMs, recentFailures } from "./cooldowns.ts";
 import { changingNodes } from "./load-moves.ts";
-import { isStaying, type Model, type NodeModel, settledAfterMs } from "./model.ts";
+import { avoidsLeading, isStaying, type Model, type NodeModel, settledAfterMs } from "./model.ts";
 import { cpuOf } from "./overloads.ts";
 
 /** The moves that placement starts by itself, and so retries after a failure. */
@@ -24,7 +24,8 @@ export type Work =
   | "plannedTask"
   | "leader"
   | "balancedLeader"
-  | "load";
+  | "load"
+  | "busyPart";
 
 /** Why a node may not receive some work. */
 export interface Obstacle {
@@ -137,6 +138,8 @@ const exclusions: Readonly<Record<Work, readonly Condition<Eligibility>[]>> = {
   balancedLeader: [...settled, failing, failedTransfer],
   /** A leadership or replica that relieves an overloaded node (R124). */
   load: [...settled, failing, failedTransfer, unmeasured, contended, changing],
+  /** A part of a shard above `split_qps`, which balancing moves after the split (R145). */
+  busyPart: [...settled, unmeasured, contended],
 };
 
 export function isUsable(node: Node): boolean {
@@ -145,6 +148,17 @@ export function isUsable(node: Node): boolean {
 
 export function isSettled(node: Node, nowMs: number): boolean {
   return settled.every((condition) => condition(node, { nowMs }) === undefined);
+}
+
+/** Whether a node has started so recently that the others of its host or batch may still follow. */
+export function areNodesStarting(model: Model): boolean {
+  return [...model.nodes.values()].some(
+    ({ row, liveness, settled, usable, reported }) =>
+      isStaying(row.membership) &&
+      liveness === "up" &&
+      (reported === undefined || (usable && !avoidsLeading(reported))) &&
+      !settled,
+  );
 }
 
 /** Applies the table to one model. It reads the recent moves once, and only if a condition needs them. */

@@ -12,7 +12,7 @@ export function loadOf(model: Pick<Model, "nodes">, shard: GroupModel): Load | u
   return shard.load ?? sumOfLoads(loadsByNode(model, shard).values());
 }
 
-export function sumOfLoads(loads: Iterable<LoadReport>): Load {
+export function sumOfLoads(loads: Iterable<Load>): Load {
   // After a transfer, the old leader's average falls as the new one's rises, so only their sum is steady.
   const sum = {
     writesPerSecond: 0,

@@ -148,8 +148,8 @@ export interface Model {
   readonly historyBudgets: ReadonlyMap<NodeId, HistoryBudget>;
   /** For each overloaded node, its excess summed over the seconds since it became overloaded. */
   readonly overloads?: ReadonlyMap<NodeId, number>;
-  /** The shards of splits by load that have been quiet for long enough to merge. Only a full pass has it. */
-  readonly quietParts?: ReadonlySet<GroupId>;
+  /** The shards of splits by load whose start has long added no capacity (R145). Only a full pass has it. */
+  readonly needlessParts?: ReadonlySet<GroupId>;
   /** The latest check of each group that has a voter in a damaged store (R117). */
   readonly copiesRead?: ReadonlyMap<GroupId, CopiesRead>;
 }

@@ -9,8 +9,8 @@ import { recordDepartures } from "./cooldowns.ts";
 import { GroupModels } from "./group-models.ts";
 import { HistoryBudgetTracker } from "./history-budgets.ts";
 import { type CopiesRead, type GroupModel, type Model, representatives } from "./model.ts";
+import { NeedlessPartTracker } from "./needless-parts.ts";
 import { OverloadTracker } from "./overloads.ts";
-import { QuietPartTracker } from "./quiet-parts.ts";
 import { isClockSkewed, ReportStore, skewMsMax } from "./reports.ts";
 import { RouterVersions } from "./routers.ts";
 import { complete, type Steps } from "./steps.ts";
@@ -48,7 +48,7 @@ export class Observer {
   readonly groups: GroupModels;
   readonly #ages = new AgeTracker();
   readonly #overloads = new OverloadTracker();
-  readonly #quietParts = new QuietPartTracker();
+  readonly #needlessParts = new NeedlessPartTracker();
   readonly #historyBudgets = new HistoryBudgetTracker();
   readonly #timings = new TimingTracker();
   readonly #temperatures = new TemperatureTracker();
@@ -90,12 +90,12 @@ export class Observer {
   }
 
   /**
-   * Adds what needs a visit of each shard: `quietParts`, and the `tierUnits` of a large model, which
+   * Adds what needs a visit of each shard: `needlessParts`, and the `tierUnits` of a large model, which
    * otherwise are those of the last call.
    */
   *forFullPass(model: Model): Steps<Model> {
     const tierUnits = isLarge(model) ? yield* this.#temperatures.update(model) : model.tierUnits;
-    return { ...model, tierUnits, quietParts: this.#quietParts.update(model) };
+    return { ...model, tierUnits, needlessParts: this.#needlessParts.update(model) };
   }
 
   /**

@@ -70,15 +70,15 @@ export function planRelocations(layout: Layout, sources: readonly Source[], limi
   return isWorthwhile ? [...planned.values()] : [];
 }
 
-/** Whether a part of a shard, with this fraction of its load, could relieve the source. */
-export function couldRelocatePart(
+/** The ways in which a part of a shard, with this fraction of its load, could relieve the source. */
+export function relocationsOfPart(
   layout: Layout,
   source: NodeId,
   shard: GroupId,
   fraction: number,
   limits: Limits,
-): boolean {
-  return new Search(layout, source, limits).optionsOf(shard, fraction).length > 0;
+): Relocation[] {
+  return new Search(layout, source, limits).optionsOf(shard, fraction);
 }
 
 function bestOption(search: Search, shards: readonly GroupId[]): Option | undefined {

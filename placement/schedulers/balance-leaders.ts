@@ -101,8 +101,8 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
 }
 
 /**
- * A split by load gains something only if different nodes lead its children (ADR 66), which even counts do
- * not ensure beside other shards. This transfer goes to a node with one leader fewer, so counts stay even.
+ * A split by load gains something only if different nodes lead its children (ADR 142), which even counts
+ * do not ensure beside other shards. This transfer goes to a node with one leader fewer, so counts stay even.
  */
 function spreadSplitChildren(
   model: Model,

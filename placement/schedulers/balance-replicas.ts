@@ -1,6 +1,7 @@
 import { isBalancingPaused } from "../checkers/jobs.ts";
 import { selectOn, selectSample } from "../model/cohorts.ts";
 import { recentOperations } from "../model/cooldowns.ts";
+import { areNodesStarting } from "../model/eligibility.ts";
 import {
   type Checker,
   canHaveLeader,
@@ -24,7 +25,7 @@ import {
   separateInSteps,
 } from "../planner/replica-moves.ts";
 import type { Command } from "../state/commands.ts";
-import { areNodesStarting, hasEmptyNode, regroupForNewNodes } from "./regroup.ts";
+import { hasEmptyNode, regroupForNewNodes } from "./regroup.ts";
 import { dueTierMoves } from "./tiers.ts";
 
 /**

@@ -2,7 +2,7 @@ import type { NodeId } from "#proto";
 import { plural } from "#runtime";
 import { newTask } from "../checkers/jobs.ts";
 import { recentRebalances } from "../model/cooldowns.ts";
-import { avoidsLeading, isStaying, type Model, nameOf } from "../model/model.ts";
+import { type Model, nameOf } from "../model/model.ts";
 import type { Steps } from "../model/steps.ts";
 import { layoutInSteps } from "../planner/build-layout.ts";
 import type { Layout, ReplicaMove } from "../planner/layout.ts";
@@ -63,17 +63,6 @@ function isCheap(empty: ReadonlySet<NodeId>, moves: readonly ReplicaMove[]): boo
     else extraBytes += bytes;
   }
   return extraBytes <= Math.max(negligibleBytes, extraShareMax * neededBytes);
-}
-
-/** Whether a node has started so recently that the others of its host or batch may still follow. */
-export function areNodesStarting(model: Model): boolean {
-  return [...model.nodes.values()].some(
-    ({ row, liveness, settled, usable, reported }) =>
-      isStaying(row.membership) &&
-      liveness === "up" &&
-      (reported === undefined || (usable && !avoidsLeading(reported))) &&
-      !settled,
-  );
 }
 
 function hasAbandonedRebalance(model: Model): boolean {

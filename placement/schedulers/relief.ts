@@ -2,18 +2,26 @@ import type { GroupId, NodeId } from "#proto";
 import { canSplitForLoad, type LoadSplit } from "../checkers/splits.ts";
 import { selectPlanned } from "../model/cohorts.ts";
 import { Eligibility } from "../model/eligibility.ts";
-import { coresOf } from "../model/load.ts";
+import { coresOf, loadOf } from "../model/load.ts";
 import { recentSplitChildren } from "../model/load-moves.ts";
-import { isCaughtUp, isIdle, isSendingSnapshot, type Model, nameOf } from "../model/model.ts";
+import {
+  type GroupModel,
+  isCaughtUp,
+  isIdle,
+  isSendingSnapshot,
+  type Model,
+  nameOf,
+} from "../model/model.ts";
 import { cpuOf, meanBusyShare, splitShareMin } from "../model/overloads.ts";
+import { leaderReadShare, splitReadShareMin } from "../model/split-gain.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { type CpuLoads, coresOn, cpuLoadsOf, negligibleShare } from "../planner/cpu-loads.ts";
 import type { Layout } from "../planner/layout.ts";
 import {
-  couldRelocatePart,
   type Limits,
   planRelocations,
   type Relocation,
+  relocationsOfPart,
   type Source,
 } from "../planner/relocations.ts";
 import { tierOfNode } from "../state/tiers.ts";
@@ -113,12 +121,19 @@ export class Relief {
       if (shard === undefined || load === undefined) continue;
       if (coresOn(load, node) < splitShareMin * capacityCores) return undefined;
       if (!canSplitForLoad(model, shard)) continue;
-      if (!couldRelocatePart(this.#measured(), node, id, smallestPart, this.#limits(true))) continue;
+      if (!this.#addsCapacity(node, shard)) continue;
       const reason = `${busyText(model, node)}, of which shard ${id} takes ${coresText(coresOn(load, node))}`;
       const nodeCores = capacityCores * meanBusyShare(model, tierOfNode(model.state, node));
       return { shard, nodeShares: coresOf(model, shard) / nodeCores, reason };
     }
     return undefined;
+  }
+
+  /** Whether a part could relieve the node by moving to other nodes, or by taking reads elsewhere (R145). */
+  #addsCapacity(node: NodeId, shard: GroupModel): boolean {
+    const ways = relocationsOfPart(this.#measured(), node, shard.id, smallestPart, this.#limits(true));
+    if (leaderReadShare(loadOf(this.#model, shard)) >= splitReadShareMin) return ways.length > 0;
+    return ways.some(({ moves }) => moves.length > 0);
   }
 
   /** The layout with the sources' shards. Nothing changes it. */

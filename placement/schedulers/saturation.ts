@@ -8,6 +8,7 @@ import { samplingReplica } from "../model/load.ts";
 import { recentSplitChildren } from "../model/load-moves.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import { busyShareOf, cpuOf, excessesOf, headroomLimitShare, splitShareMin } from "../model/overloads.ts";
+import { otherNodes } from "../model/split-gain.ts";
 import { isOneSlot, isUnsplittable } from "../model/unsplittable.ts";
 import { type CpuLoads, coresOn, cpuLoadsOf } from "../planner/cpu-loads.ts";
 import { tierOfNode } from "../state/tiers.ts";
@@ -124,6 +125,10 @@ class Diagnosis {
       const detail =
         "most of its work is not that of its replicas: if many clients use its address, give them the other nodes' too, or the option discovery";
       return { cause: "other_work", detail };
+    }
+    if (largest !== undefined && otherNodes(model, largest).length === 0) {
+      const detail = `every node applies the writes of shard ${largest.id}, so a split would add no capacity: add nodes`;
+      return this.#noRoom(node, detail);
     }
     const detail =
       "zones, hosts, disks or their own load keep the other nodes from taking its shards: add a node to each zone";

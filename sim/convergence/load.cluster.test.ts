@@ -86,10 +86,10 @@ describe("load moves to the nodes that have room (R124)", () => {
     fixture.cluster.cpus.isClosedLoop = true;
     fixture.load(load, 1);
     fixture.cluster.run(60_000);
-    expect(fixture.busiestOverMean).toBeLessThan(1.2);
     for (let joined = 0; joined < 3; joined++) fixture.cluster.join();
-    fixture.cluster.run(120_000);
-    expect(fixture.busiestOverMean).toBeLessThan(1.2);
+    fixture.cluster.run(45_000);
+    expect(fixture.cluster.shards).toHaveLength(6);
+    expect(fixture.busiestOverMean).toBeLessThan(1.1);
     fixture.expectRest();
   });
 
@@ -240,11 +240,104 @@ describe("nothing moves for load (R124)", () => {
   });
 });
 
+describe("a split by load must add capacity (R145)", () => {
+  const busyWrites: Load = { reads: 0, writes: 20_000 };
+  const zones = (...names: string[]) => names.map((zone) => ({ labels: { zone } }));
+  const cold = { labels: { tier: "cold" } };
+
+  function loaded(load: Load, ...parameters: ConstructorParameters<typeof Fixture>): Fixture {
+    const fixture = new Fixture(...parameters);
+    fixture.cluster.cpus.isClosedLoop = true;
+    fixture.load(load, 1);
+    fixture.cluster.run(120_000);
+    return fixture;
+  }
+
+  it.each([
+    { name: "writes on three nodes", load: busyWrites, nodes: 3 },
+    { name: "as many reads as writes", load: { ...busyWrites, reads: 20_000 }, nodes: 3 },
+    { name: "reads above split_qps that leave room", load: { reads: 9_000, writes: 0 }, nodes: 3 },
+    { name: "reads that one node's own clients make", load: { ...reads(2), readsAt: 1 }, nodes: 3 },
+    { name: "writes beside cold nodes", load: busyWrites, nodes: [{}, {}, {}, cold, cold, cold] },
+    {
+      name: "writes that a zone's only node must apply",
+      load: { reads: 0, writes: 5_000 },
+      nodes: zones("a", "b", "c", "a", "b"),
+    },
+  ])("$name split nothing", ({ load, nodes }) => {
+    expect(loaded(load, nodes, inCopyset(1)).cluster.shards).toHaveLength(1);
+  });
+
+  it("writes split nothing on five nodes with five replicas, and the leader says why", () => {
+    const fixture = loaded(busyWrites, 5, [[1, 2, 3, 4, 5]], { replicas: 5 });
+    expect(fixture.cluster.shards).toHaveLength(1);
+    expect(fixture.nodes[0]?.saturation).toEqual({
+      cause: "no_room",
+      detail: "every node applies the writes of shard 1, so a split would add no capacity: add nodes",
+    });
+  });
+
+  it("writes split nothing if the other copyset is as busy", () => {
+    const fixture = new Fixture(6, [...inCopyset(1), ...inCopyset(1, [4, 5, 6])]);
+    fixture.load(busyWrites, 1, 2);
+    fixture.cluster.run(60_000);
+    expect(fixture.changes).toEqual([]);
+  });
+
+  it("writes split nothing for nodes that share saturated cores", () => {
+    const fixture = new Fixture(5, inCopyset(1));
+    for (const node of fixture.cluster.nodes.values()) node.isContended = true;
+    fixture.load(busyWrites, 1);
+    fixture.cluster.run(60_000);
+    expect(fixture.changes).toEqual([]);
+  });
+
+  it("writes above split_qps spread to idle nodes, and merge under the same load after those leave", {
+    tags: ["slow"],
+  }, () => {
+    const fixture = loaded({ reads: 0, writes: 7_000 }, 6, inCopyset(1));
+    expect(Math.min(...fixture.shares)).toBeGreaterThan(0.05);
+    fixture.expectRest();
+    for (const name of ["n4", "n5", "n6"]) {
+      fixture.admin("nodes.decommission", { name });
+      fixture.cluster.run(60_000);
+    }
+    fixture.cluster.run(720_000);
+    expect(fixture.cluster.shards).toHaveLength(1);
+    fixture.expectRest();
+  });
+
+  it("reads that saturate a leader are split, and merge only as far as one leader has room", {
+    tags: ["slow"],
+  }, () => {
+    const fixture = loaded(reads(2.1), 3, inCopyset(1));
+    const ids = () => fixture.cluster.shards.map(({ id }) => id);
+    expect(ids()).toHaveLength(3);
+    expect(fixture.busiestOverMean).toBeLessThan(1.2);
+    fixture.load(reads(0.28), ...ids());
+    fixture.cluster.run(720_000);
+    expect(ids()).toHaveLength(2);
+    fixture.expectRest();
+    fixture.load(reads(0.2), ...ids());
+    fixture.cluster.run(720_000);
+    expect(ids()).toHaveLength(1);
+  });
+
+  it("parts whose writes saturate three nodes merge, as those of an upgraded cluster do", () => {
+    const fixture = loaded(reads(2.1), 3, inCopyset(1));
+    fixture.load(busyWrites, ...fixture.cluster.shards.map(({ id }) => id));
+    fixture.cluster.run(540_000);
+    expect(fixture.cluster.shards).toHaveLength(3);
+    fixture.cluster.run(180_000);
+    expect(fixture.cluster.shards).toHaveLength(1);
+  });
+});
+
 describe("splits by load are merged after their load has gone (R124)", () => {
-  const hot: Load = { reads: 0, writes: 3_000, cost: 0.1 };
+  const hot = reads(1.8);
   const minutes = (count: number) => count * 60_000;
   const start = (settings: Partial<Settings> = {}) =>
-    new Fixture(3, inCopyset(3), { merge_empty: true, split_qps: 2_000, ...settings });
+    new Fixture(3, inCopyset(3), { merge_empty: true, ...settings });
   const idsOf = ({ cluster }: Fixture) => [...cluster.log.state.shards.keys()];
 
   /** Loads only the shard that contains this first byte, and the parts into which it is split. */
@@ -256,9 +349,9 @@ describe("splits by load are merged after their load has gone (R124)", () => {
     fixture.load(noLoad, ...[...fixture.cluster.groups.keys()].filter((id) => id !== 0));
   }
 
-  /** Gives these shards a load that neither splits them nor counts as quiet. */
+  /** Gives these shards a load that splits none, and that leaves no leader room for more. */
   function loadFor(fixture: Fixture, shards: number[], forMs: number): void {
-    fixture.load({ ...hot, writes: 1_000 }, ...shards);
+    fixture.load(reads(0.65), ...shards);
     fixture.cluster.run(forMs);
     fixture.load(noLoad, ...shards);
   }

@@ -76,6 +76,17 @@ const mutants: readonly ConvergenceMutant[] = [
     patch: without((command) => command.name === "job.begin" && command.job.trigger === "load"),
   },
   {
+    name: "needless-split-stays",
+    plan: {
+      nodes: 3,
+      shards: 2,
+      requestsPerSecond: 600,
+      pressure: { ...pressure, isClosedLoop: true, demand: 2 },
+      episodes: [{ ...quiet, load: "shifts" }],
+    },
+    patch: without((command) => command.name === "operation.begin" && command.kind === "merge"),
+  },
+  {
     name: "decommission-keeps-full-target",
     plan: {
       shards: 20,

@@ -4,6 +4,7 @@ import { MovedBytesCheck } from "./checks/moved-bytes.ts";
 import { ProgressCheck } from "./checks/progress.ts";
 import { remainingWork } from "./checks/rest.ts";
 import { ReturnCheck } from "./checks/returns.ts";
+import { needlessBoundaries, SplitCheck } from "./checks/splits.ts";
 import { isHealthy, membershipOf } from "./checks/truth.ts";
 import { StepFaults } from "./faults.ts";
 import type { Operation } from "./model/placement-log.ts";
@@ -19,6 +20,8 @@ const restMs = 65_000;
 const firstRestMs = 20_000;
 /** Work may wait this long without any change: for `down_after_ms`, or after a failed split. */
 const idleMsMax = 330_000;
+/** A needless boundary stays for ten minutes. */
+const needlessMsMax = 660_000;
 const settleMsMax = 3_600_000;
 /** The few faults of an episode cannot explain more failed operations of one group. */
 const failuresMax = 12;
@@ -62,6 +65,7 @@ class Run {
   readonly #movedBytes: MovedBytesCheck;
   readonly #returns: ReturnCheck;
   readonly #load: LoadCheck;
+  readonly #splits: SplitCheck;
   #faults: StepFaults | undefined;
   #running = new Map<number, Operation>();
   /** The failed operations of each group in this episode. */
@@ -74,6 +78,7 @@ class Run {
     this.#progress = new ProgressCheck(cluster);
     this.#movedBytes = new MovedBytesCheck(cluster);
     this.#load = new LoadCheck(cluster);
+    this.#splits = new SplitCheck(cluster);
     this.#returns = new ReturnCheck(scenario);
     cluster.log.onApplied = () => this.#followOperations();
     cluster.listeners.push(() => {
@@ -136,6 +141,9 @@ class Run {
       const work = remainingWork(scenario.cluster, this.#returns.hasLeft).next().value;
       if (work !== undefined && idleMs > idleMsMax) throw new Violation("no work remains", work);
       if (work !== undefined) continue;
+      const needless = needlessBoundaries(scenario.cluster).next().value;
+      if (needless !== undefined && idleMs > needlessMsMax) throw new Violation("R145", needless);
+      if (needless !== undefined) continue;
       if (this.#progress.checkBlockers() > 0) scenario.count("rest with a blocked operation");
       return scenario.note("at rest");
     }
@@ -164,7 +172,10 @@ class Run {
       const previous = before.get(row.id);
       if (previous === row) continue;
       this.#changedMs = scenario.nowMs;
-      if (previous === undefined) scenario.note(`${row.kind} ${row.id} of group ${row.group}: ${row.reason}`);
+      if (previous === undefined) {
+        scenario.note(`${row.kind} ${row.id} of group ${row.group}: ${row.reason}`);
+        this.#splits.onBegin(row, scenario.disturbedMs);
+      }
       this.#faults?.onStep(row);
     }
   }

@@ -9,6 +9,7 @@ interface Shard {
   /** In hexadecimal. */
   readonly start: string | null;
   readonly leader: string;
+  readonly replicas: readonly { readonly node: string }[];
   readonly bytes: number;
   readonly writes_per_s: number;
 }
@@ -23,7 +24,19 @@ type Request = (kv: Kvorum, random: Random, number: number) => Promise<unknown>;
 
 const padded = (value: number): string => String(value).padStart(6, "0");
 
-/** A range keyspace of one shard on three nodes, which a client loads with several times `split_qps`. */
+interface FixtureOptions {
+  readonly seed?: number;
+  readonly nodes?: number;
+  readonly replicas?: number;
+}
+
+/** A shard with followers, and a node that a split could bring in. */
+const replicated = { nodes: 4, replicas: 3 };
+
+/**
+ * A range keyspace of one shard, which a client loads with several times `split_qps`. By default it has one
+ * replica, so that each of three nodes can take a third.
+ */
 class Fixture implements AsyncDisposable {
   readonly cluster: TestCluster;
   readonly kv: Kvorum;
@@ -40,12 +53,15 @@ class Fixture implements AsyncDisposable {
     return this.cluster.client({ urls, batching: false }).keyspace("r");
   }
 
-  static async start(settings: object = {}, options: { seed?: number } = {}): Promise<Fixture> {
+  static async start(
+    settings: object = {},
+    { replicas = 1, ...options }: FixtureOptions = {},
+  ): Promise<Fixture> {
     // Revisions select the anchors of key history, so a run also depends on its start.
     const startTime = new Date("2026-01-01");
     const fixture = new Fixture(await startTestCluster({ shards: 1, startTime, ...options }));
     await fixture.admin("PATCH", "config", { split_qps: 10, ...settings });
-    await fixture.admin("POST", "keyspaces", { name: "r", partition: "range", shards: 1 });
+    await fixture.admin("POST", "keyspaces", { name: "r", partition: "range", shards: 1, replicas });
     await fixture.cluster.advance("1s");
     return fixture;
   }
@@ -234,8 +250,14 @@ async function useQueue(fixture: Fixture, partitions: number): Promise<void> {
 }
 
 describe("a shard does not split by load", () => {
+  it("R145: if every node holds it", async () => {
+    await using fixture = await Fixture.start({}, { replicas: 3 });
+    await fixture.load(12, (kv, random) => kv.put(padded(random.below(10_000)), "v"));
+    expect(await fixture.shards()).toHaveLength(1);
+  });
+
   it("with one hot key", async () => {
-    await using fixture = await Fixture.start();
+    await using fixture = await Fixture.start({}, replicated);
     // One client would send its concurrent writes of the key as one request.
     const clients = Array.from({ length: 10 }, () => fixture.client());
     await fixture.load(9, (_kv, random, number) =>
@@ -245,19 +267,19 @@ describe("a shard does not split by load", () => {
   });
 
   it("with ascending keys", async () => {
-    await using fixture = await Fixture.start();
+    await using fixture = await Fixture.start({}, replicated);
     await fixture.load(9, (kv, _, number) => kv.put(`events/${padded(number)}`, "v"));
     await fixture.expectOneShard("the load moves");
   });
 
   it("with a queue of one partition", async () => {
-    await using fixture = await Fixture.start();
+    await using fixture = await Fixture.start({}, replicated);
     await useQueue(fixture, 1);
     await fixture.expectOneShard("");
   });
 
   it("with lists that cover the keys of the other requests", async () => {
-    await using fixture = await Fixture.start();
+    await using fixture = await Fixture.start({}, replicated);
     const [shard] = await fixture.shards();
     const leader = fixture.cluster.nodes.find(({ name }) => name === shard?.leader);
     const kv = fixture.client(leader?.url ?? "");
@@ -268,10 +290,10 @@ describe("a shard does not split by load", () => {
   });
 
   it("with transfers between random accounts, even if a follower serves most requests", async () => {
-    await using fixture = await Fixture.start();
+    await using fixture = await Fixture.start({}, replicated);
     const [shard] = await fixture.shards();
-    const follower = fixture.cluster.nodes.find(({ name }) => name !== shard?.leader);
-    const kv = fixture.client(follower?.url ?? "");
+    const follower = shard?.replicas.find(({ node }) => node !== shard.leader);
+    const kv = fixture.client(fixture.cluster.nodes.find(({ name }) => name === follower?.node)?.url ?? "");
     await fixture.load(9, async (_, random) => {
       const accounts = [random.below(500) * 2, random.below(500) * 2 + 1].map(padded);
       for (const account of accounts) await kv.get(account);
@@ -286,7 +308,7 @@ describe("growing data", () => {
   const limit = 64 * 1024;
 
   it("splits an ascending tail by size, although its load cannot be divided", async () => {
-    await using fixture = await Fixture.start({ split_bytes: 4 * limit });
+    await using fixture = await Fixture.start({ split_bytes: 4 * limit }, replicated);
     // The listed size would include key history, which does not count towards the limit.
     await fixture.admin("PATCH", "keyspaces/r", { history_ms: 0 });
     await fixture.load(24, (kv, _, number) => kv.put(`events/${padded(number)}`, value));
@@ -299,7 +321,7 @@ describe("growing data", () => {
 
   it("splits between prefixes, spreads the leaders, and merges nothing back", async () => {
     const settings = { split_bytes: limit, split_qps: 3_000, merge_enabled: true };
-    await using fixture = await Fixture.start(settings);
+    await using fixture = await Fixture.start(settings, { replicas: 3 });
     await fixture.load(14, (kv, random, number) => kv.put(`users/${random.below(40)}/${number}`, value));
     await fixture.cluster.advance("4s");
     const boundaries = await fixture.boundaries();

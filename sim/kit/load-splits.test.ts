@@ -5,6 +5,7 @@ import { startTestCluster, type TestCluster } from "./mod.ts";
 interface Shard {
   readonly keyspace: string;
   readonly leader: string;
+  readonly replicas: readonly { readonly node: string }[];
   readonly reads_per_s: number;
 }
 
@@ -19,7 +20,7 @@ async function admin(cluster: TestCluster, method: string, path: string, body?: 
 }
 
 it("followers' reads are reported; a burst splits nothing, and sustained load splits once", async () => {
-  await using cluster = await startTestCluster({ shards: 1 });
+  await using cluster = await startTestCluster({ nodes: 4, shards: 1 });
   await admin(cluster, "PATCH", "config", { split_qps: 10 });
   await admin(cluster, "POST", "keyspaces", { name: "r", partition: "range", shards: 1 });
   await cluster.advance("2s");
@@ -27,8 +28,9 @@ it("followers' reads are reported; a burst splits nothing, and sustained load sp
     const { items } = (await admin(cluster, "GET", "shards")) as { items: Shard[] };
     return items.filter(({ keyspace }) => keyspace === "r");
   };
-  const { leader } = (await shards())[0]!;
-  const follower = cluster.nodes.find(({ name }) => name !== leader)!;
+  const { leader, replicas } = (await shards())[0]!;
+  const followers = replicas.map(({ node }) => node).filter((node) => node !== leader);
+  const follower = cluster.nodes.find(({ name }) => followers.includes(name))!;
   const kv = cluster.client({ urls: follower.url }).keyspace("r");
   const readAbsentKeys = (count: number): Promise<unknown> =>
     Promise.all(Array.from({ length: count }, (_, i) => kv.get(`k${i}`)));
@@ -44,5 +46,5 @@ it("followers' reads are reported; a burst splits nothing, and sustained load sp
     await cluster.advance("1s");
   }
   await cluster.advance("4s");
-  expect(await shards()).toHaveLength(3);
+  expect(await shards()).toHaveLength(4);
 });

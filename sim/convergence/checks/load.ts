@@ -2,6 +2,7 @@ import type { GroupId, NodeId } from "#proto";
 import { Violation } from "../../checker/violation.ts";
 import type { ModelledCluster } from "../model/cluster.ts";
 import { demandOf } from "../model/cpu.ts";
+import { leaderWorkOf } from "./splits.ts";
 import { isHealthy } from "./truth.ts";
 
 /** Placement's threshold, less the noise of its measurement. */
@@ -97,8 +98,9 @@ export function* overloadedNodes(cluster: ModelledCluster): Generator<string> {
     if (busy < 0.92 || busy < 1.35 * mean) continue;
     const cores = cluster.cpus.servedShare(from) * demandOf(shard.requestsAt(shard.leader)).leaderCores;
     const share = cores / cluster.cpus.of(from).capacityCores;
-    const isDivisible =
-      shard.load.isOneKey !== true && share >= 0.3 && shard.load.reads + shard.load.writes > 50;
+    const isLarge = share >= 0.3 && shard.load.reads + shard.load.writes > 50;
+    // Only reads justify a split whose parts stay on the same nodes (R145).
+    const isDivisible = isLarge && shard.load.isOneKey !== true && leaderWorkOf(shard).readShare >= 0.75;
     const part = isDivisible ? cores / 4 : cores;
     const to = shard.on.find((node) => healthy.includes(node) && busyShare(cluster, node, part) <= 0.7);
     if (share >= 0.1 && to !== undefined)

@@ -12,7 +12,7 @@ const callers = 24;
 const keysPerRange = 32;
 const hotShare = 0.9;
 /**
- * Placement splits only a shard with clearly more than one node's share of all CPU time (ADR 66). With these
+ * Placement splits only a shard with clearly more than one node's share of all CPU time (R145). With these
  * writes, the hot range costs about as much as the other workloads together.
  */
 const writeShare = 1 / 3;
