@@ -25,7 +25,7 @@ export interface BalanceResult {
   /** Calls per second in the layout that placement has made, and in the one by hand, in alternating turns. */
   readonly unattended: readonly number[];
   readonly byHand: readonly number[];
-  /** Of a `join`: the same for three equal shards on the first three nodes, which serve all their calls. */
+  /** Of a `join`: the same for a keyspace on the first three nodes, which serve all their calls. */
   readonly onThree: readonly number[];
   /** The CPU time of the busiest node over the mean, in the turns of `unattended`. */
   readonly busiest: number;
@@ -229,7 +229,9 @@ class Experiment {
     await setWindow(this.#cluster, shortWindowMs);
     await this.#addKeyspace(handKeyspace, evenShards(6));
     const firstCopyset = evenShards(6).filter((nodes) => nodes.includes("n1"));
-    if (this.#isJoin) await this.#addKeyspace(threeKeyspace, firstCopyset);
+    // Writes do not split a shard that every node holds (R145).
+    const shardsOnThree = this.#name === "join-put" ? firstCopyset.slice(0, 1) : firstCopyset;
+    if (this.#isJoin) await this.#addKeyspace(threeKeyspace, shardsOnThree);
     await untilPruned(this.#cluster);
     await this.#warmUp();
     const own: Turn[] = [];
