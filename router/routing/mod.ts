@@ -69,6 +69,7 @@ export type {
   SnapshotRequest,
 } from "./data/snapshots/snapshots.ts";
 export { confirmReads, isUnchanged, type Reading } from "./data/transactions/confirm-reads.ts";
+export { validatedKeysMax } from "./data/transactions/validated-reads.ts";
 export {
   BaseWatch,
   type BehindRange,

@@ -21,9 +21,9 @@ import type { Router } from "./router.ts";
 export type OpOutcome = (Served & TxnOpResult) | Failure;
 
 export interface OpsRequest extends Omit<TxnIntent, "txn"> {
-  /** All in one shard, or else the outcome is `cross_shard`. */
+  /** Without `spansShards`, all in one shard, or else the outcome is `cross_shard`. */
   readonly ops: readonly TxnOp[];
-  /** Applies if all operations are gets. Linearizable by default. */
+  /** Applies if all operations are gets of one shard. Linearizable by default. */
   readonly freshness?: ReadSpec;
 }
 
@@ -31,7 +31,7 @@ const linearizable: ReadSpec = { consistency: "linearizable" };
 const none = [] as const;
 
 /**
- * Runs independent operations in order, as one request to their shard. If all are gets, they bypass the log,
+ * Runs independent operations in order, as one request. If all are gets of one shard, they bypass the log,
  * and those of one key share one read.
  * @param done - called once for each operation
  */
@@ -40,9 +40,9 @@ export function executeOps(
   request: OpsRequest,
   done: (outcome: OpOutcome, index: number) => void,
 ): void {
-  const { keyspace, ops, timeoutMs, requester, freshness = linearizable } = request;
+  const { keyspace, ops, timeoutMs, requester, spansShards, freshness = linearizable } = request;
   const first = ops[0];
-  if (first !== undefined && ops.every(({ kind }) => kind === "get")) {
+  if (first !== undefined && spansShards !== true && ops.every(({ kind }) => kind === "get")) {
     const other = ops.findIndex(({ key }) => key !== first.key && !equalBytes(key, first.key));
     const shared = other < 0 ? ops.length : other;
     const onRead = (outcome: OpOutcome): void => {
@@ -57,10 +57,23 @@ export function executeOps(
     router.read({ keyspace, key: first.key, timeoutMs, ...freshness, requester }, onRead, shared);
     return;
   }
-  const { id, owner, client, attribution, isRebuild } = request;
+  const { id, owner, client, attribution, isRebuild, onCommitted } = request;
   const txn = { if: none, then: ops, else: none, mode: "independent" } as const;
-  const intent = { keyspace, txn, timeoutMs, id, owner, client, attribution, isRebuild, requester };
-  router.execute(intent, (outcome) => {
+  const intent = {
+    keyspace,
+    txn,
+    timeoutMs,
+    id,
+    owner,
+    client,
+    attribution,
+    isRebuild,
+    requester,
+    spansShards,
+    onCommitted,
+  };
+  router.execute(intent, (given) => {
+    const outcome = given.kind === "aborted" && spansShards === true ? tooMuchRead : given;
     const isRejected = rejectedAmong(outcome, ops) ?? rejectedByStandby(outcome, ops);
     if (isRejected !== undefined) {
       const others = ops.flatMap((op, i) => (isRejected(op) ? [] : [i]));
@@ -72,6 +85,15 @@ export function executeOps(
     for (let i = 0; i < ops.length; i++) done(outcomeOfOp(outcome, i), i);
   });
 }
+
+/** The only cause for which independent operations in several shards abort. */
+const tooMuchRead: Failure = {
+  kind: "failed",
+  code: "request_too_large",
+  detail: "the values read exceed 4 MiB in total",
+  outcome: "not_applied",
+  attempts: 1,
+};
 
 /** A standby rejects only the writes of a request, and serves the gets that share it. */
 function rejectedByStandby(outcome: TxnOutcome, ops: readonly TxnOp[]): ((op: TxnOp) => boolean) | undefined {
@@ -159,7 +181,10 @@ export function executeGroup(
 
 /** Selects one operation's outcome. One that is aborted is alone in its request. */
 function outcomeOfOp(outcome: TxnOutcome, index: number): OpOutcome {
-  if (outcome.kind === "failed") return outcome;
+  if (outcome.kind === "failed") {
+    const known = outcome.knownResults?.[index];
+    return known === undefined ? outcome : { attempts: outcome.attempts, ...known };
+  }
   const { shard, servedBy, attempts, replayed } = outcome;
   const result = outcome.kind === "applied" ? outcome.results[index] : outcome.rejection;
   return { shard, servedBy, attempts, replayed, ...(result ?? noResult) };
@@ -174,6 +199,6 @@ export const opFailureTexts: Readonly<Record<TxnOpFailure, string>> = {
   not_found: "the key does not exist",
   not_a_number: "the value is not a decimal integer",
   out_of_range: "the result would exceed ±(2^53 − 1)",
-  request_too_large: "the values read exceed 4 MiB in total",
+  request_too_large: tooMuchRead.detail,
   value_too_large: "the value would exceed the size limit",
 };

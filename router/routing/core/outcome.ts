@@ -7,6 +7,7 @@ import type {
   ScanPage,
   ScanResponse,
   StoredValue,
+  TxnOpResult,
   TxnResult,
 } from "#proto";
 
@@ -43,6 +44,8 @@ export interface Failure extends Served {
   readonly earliestMicros?: number;
   /** For a range delete: the number of keys whose deletion was confirmed before the failure. */
   readonly deletedAtLeast?: number;
+  /** For independent operations that have committed in several shards: the results that have arrived. */
+  readonly knownResults?: readonly (TxnOpResult | undefined)[];
 }
 
 /** Whether a request was rejected because another one has used its idempotency key. */

@@ -36,12 +36,16 @@ export function keyspacesOf(txn: TxnRequest, own: string): string[] {
   return names;
 }
 
-/** The rows of leases do not count towards the extent, because they are no data of the user. */
+/**
+ * The rows of leases do not count towards the extent, because they are no data of the user. Independent
+ * operations share a commit only by chance, so an undo may revert each alone.
+ */
 export function provenanceOf(
   txn: TxnRequest,
   own: string,
   { by, action }: Attribution = noAttribution,
 ): Provenance {
+  if (txn.mode === "independent") return { by, action, extent: extents.oneKey };
   const keys: Uint8Array[] = [];
   let written: string | undefined;
   for (const branch of [txn.then, txn.else])

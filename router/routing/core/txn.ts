@@ -60,6 +60,14 @@ export interface TxnIntent extends Requested {
   readonly attribution?: Attribution | undefined;
   /** The caller knows the values that the puts replace, and that a full keyspace may accept them (R85). */
   readonly addsNoData?: boolean | undefined;
+  /**
+   * Independent operations, no two of which write the same key, may lie in several shards. They then take
+   * effect at one instant. The caller can also send them shard by shard, so the request soon gives up, with
+   * `not_applied`, at locks and at a shard that does not respond (R133).
+   */
+  readonly spansShards?: boolean | undefined;
+  /** Called if a two-phase commit has been decided, before its results arrive. No later request misses it. */
+  readonly onCommitted?: (() => void) | undefined;
   /** The caller needs no results, so the outcome may have none, and need not wait for the finishes (R87). */
   readonly omitsResults?: boolean | undefined;
   /**

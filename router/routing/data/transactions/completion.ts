@@ -18,6 +18,7 @@ export interface Decision extends Requested {
   readonly omitsResults: boolean | undefined;
   /** No retry will ask for the results, so the parts need not store their receipts. */
   readonly skipsReceipts?: boolean;
+  readonly onCommitted?: (() => void) | undefined;
 }
 
 /**
@@ -62,6 +63,7 @@ export class Completion {
       else
         this.#sender.send({ ...target, requester }, finish, timeoutMs, (result) => this.#onFinished(result));
     }
+    if (verdict !== "abort" && this.#done !== undefined) this.#decision.onCommitted?.();
     this.#respondIfComplete();
   }
 
@@ -109,6 +111,7 @@ export class Completion {
       ? "the transaction was applied, but its results have expired"
       : `the transaction is committed, but results are missing: ${this.#unfinished ?? "they have expired"}`;
     const code = hasExpired ? "idempotency_expired" : "timeout";
-    done({ ...failureOf(stats, code, detail, served), outcome: "unknown" });
+    const known = this.#decision.request.mode === "independent" ? { knownResults: this.#results } : {};
+    done({ ...failureOf(stats, code, detail, served), outcome: "unknown", ...known });
   }
 }

@@ -47,6 +47,13 @@ const backoff: Backoff = { minMs: 2, maxMs: 64 };
 /** Below the ticket of every try, so that a probe aborts none (R47). */
 const probeTicket = 1;
 
+/**
+ * Limits of independent operations, whose caller can send them shard by shard instead. They keep most of the
+ * timeout for the decide, because its timeout leaves the outcome unknown.
+ */
+export const independentLimits = { tries: 3, prepareMs: 1_000 } as const;
+const noLimits = { tries: Number.POSITIVE_INFINITY, prepareMs: Number.POSITIVE_INFINITY };
+
 /** Why a try must be repeated, as the error for a request that has no time for another. */
 const setbacks = {
   locked: ["contention", "other transactions held locks on the keys until the timeout"],
@@ -65,6 +72,7 @@ export interface CoordinatorSpec extends Requested {
   readonly identity: WriteIdentity | undefined;
   readonly deadlineMs: number;
   readonly omitsResults: boolean | undefined;
+  readonly onCommitted?: (() => void) | undefined;
   readonly provenance: Provenance;
   readonly isRebuild?: boolean | undefined;
   readonly mayDecide?: MayDecide | undefined;
@@ -89,6 +97,9 @@ export class Coordinator {
   readonly #fingerprint: Fingerprint;
   /** Kept over tries, so that the transaction becomes the oldest and wins (wait-die). */
   readonly #priority: number;
+  /** No wait before a decide lasts beyond this time. */
+  readonly #prepareDeadlineMs: number;
+  readonly #triesMax: number;
   /** The highest ticket that the home is known to have aborted (R47). */
   #abortedThrough = 0;
   #pauses = 0;
@@ -102,9 +113,16 @@ export class Coordinator {
     this.#fingerprint =
       spec.fingerprint ?? (spec.identity === undefined ? noFingerprint : fingerprintOfRequest(spec.txn));
     this.#priority = context.clock.wallMicros();
+    const { tries, prepareMs } = spec.txn.request.mode === "independent" ? independentLimits : noLimits;
+    this.#prepareDeadlineMs = Math.min(spec.deadlineMs, context.clock.nowMs() + prepareMs);
+    this.#triesMax = tries;
   }
 
   readonly #leftMs = (): number => this.#spec.deadlineMs - this.#context.clock.nowMs();
+
+  get #prepareMs(): number {
+    return this.#prepareDeadlineMs - this.#context.clock.nowMs();
+  }
 
   /** Plans the transaction by the current routes and tries it, until it has an outcome. */
   *run(): Procedure<TxnOutcome> {
@@ -134,7 +152,7 @@ export class Coordinator {
   *#probeHome({ home }: Plan): Procedure<Failure | undefined> {
     const probe = { kind: "resolve", txnId: "probe", ticket: probeTicket } as const;
     const target = { ...this.#home, requester: this.#spec.requester };
-    const result = yield* this.#sender.call(target, probe, this.#leftMs());
+    const result = yield* this.#sender.call(target, probe, this.#prepareMs);
     this.#attempts += result.attempts;
     if (result.kind !== "failed") return undefined;
     const detail = `the transaction's home, shard ${home.route.shard.id}: ${result.detail}`;
@@ -153,8 +171,8 @@ export class Coordinator {
       const failure = yield* this.#probeHome(plan);
       if (failure !== undefined) return failure;
     }
-    const { txn, identity, provenance, mayDecide, isRebuild, deadlineMs, requester } = this.#spec;
-    const unavailable = yield* awaitShards(this.#context, plan.others, deadlineMs, requester);
+    const { txn, identity, provenance, mayDecide, isRebuild, requester } = this.#spec;
+    const unavailable = yield* awaitShards(this.#context, plan.others, this.#prepareDeadlineMs, requester);
     if (unavailable !== undefined) return { ...undecided(unavailable), ...this.#served(unavailable) };
     const txnId = this.#context.random.hex(12);
     const ticket = Math.max(plan.home.route.clockMicros, this.#abortedThrough + 1, probeTicket + 1);
@@ -170,6 +188,7 @@ export class Coordinator {
       isUnlimited: isUnlimitedTxn(txn.request) || undefined,
       abortId: this.#spec.abortId,
       leftMs: this.#leftMs,
+      prepareMs: this.#prepareMs,
       mayDecide,
       isRebuild,
       requester,
@@ -234,6 +253,10 @@ export class Coordinator {
     else stats.txnConflicts++;
     const pauseMs = jittered(backoffMs(backoff, this.#pauses), random);
     this.#pauses += 1;
+    if (this.#pauses >= this.#triesMax) {
+      ended?.abort();
+      return this.#withdrawn();
+    }
     if (ended !== undefined)
       yield* wait((done) => {
         ended.abort(done);
@@ -243,7 +266,7 @@ export class Coordinator {
     const [code, detail] = setbacks[kind];
     const isStalled = holder?.isStalled === true;
     const outage = isStalled ? yield* this.#awaitHomeOf(holder) : {};
-    if (outage.isOverWaitBudget === true || this.#leftMs() < pauseMs + lastAttemptMs)
+    if (outage.isOverWaitBudget === true || this.#prepareMs < pauseMs + lastAttemptMs)
       return { ...this.#failed(code, isStalled ? lockCause(cache, holder) : detail), ...outage };
     yield* wait((done) => this.#sender.after(pauseMs, done));
     return undefined;
@@ -253,7 +276,7 @@ export class Coordinator {
   *#awaitHomeOf({ home }: LockHolder): Procedure<Pick<Failure, "unavailableShard" | "isOverWaitBudget">> {
     const target = this.#sender.targetOf(home);
     if (target === undefined || this.#sender.isClosed) return {};
-    const timeoutMs = Math.min(homeWaitMs, this.#leftMs() - lastAttemptMs);
+    const timeoutMs = Math.min(homeWaitMs, this.#prepareMs - lastAttemptMs);
     const failure = yield* wait<Failure | undefined>((done) =>
       this.#context.awaitShard(target, timeoutMs, this.#spec.requester, done),
     );

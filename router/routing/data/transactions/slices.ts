@@ -33,7 +33,7 @@ export function* continueSlices(
     const end = Math.min(start + opsMax, ops.length);
     const id = requestId && derivedIdempotencyKey(requestId, Buffer.from(`slice ${start} ${end}`));
     const txn = { ...intent.txn, then: ops.slice(start, end) };
-    const outcome = yield* execute({ ...intent, txn, id, client: undefined });
+    const outcome = yield* execute({ ...intent, txn, id, client: undefined, spansShards: false });
     attempts += outcome.attempts;
     if (outcome.kind === "failed" && outcome.code === "cross_shard" && end - start > 1) {
       // A split has separated the keys.

@@ -11,7 +11,7 @@ import { crossShardDetail, type KeyOwner, overLimitDetails, type TxnIntent } fro
 import { isReadOnly, provenanceOf } from "../../core/txn-request.ts";
 import { attributionIn, entryIdentityOf, identityOf } from "../../core/write-identity.ts";
 import { Completion } from "./completion.ts";
-import type { CoordinatorSpec } from "./coordinator.ts";
+import { type CoordinatorSpec, independentLimits } from "./coordinator.ts";
 import { isFormerMarker } from "./former-records.ts";
 import { runKeyed } from "./keyed-transaction.ts";
 import { homeOf, neutralKeyspace, type Resolved } from "./plan.ts";
@@ -68,7 +68,11 @@ export class Transactions {
     const { clock } = this.#context;
     const startMs = clock.nowMs();
     const reading = { ...intent, requester: admitted.permit };
-    run(this.reads.run(reading, sources, startMs + readsShare * timeoutMs), (outcome) => {
+    const readsMs = Math.min(
+      readsShare * timeoutMs,
+      intent.spansShards ? independentLimits.prepareMs : timeoutMs,
+    );
+    run(this.reads.run(reading, sources, startMs + readsMs), (outcome) => {
       if (outcome === undefined && !this.sender.isClosed)
         return this.#runAll({ ...admitted, timeoutMs: startMs + timeoutMs - clock.nowMs() });
       admitted.permit.release();
@@ -154,7 +158,8 @@ export class Transactions {
 
   #canSpan({ intent, maySpan }: Admitted): boolean {
     // A two-phase commit has one commit time.
-    const isOneCommit = intent.txn.mode !== "independent" && intent.txn.commitSizes === undefined;
+    const { mode, commitSizes } = intent.txn;
+    const isOneCommit = mode === "independent" ? intent.spansShards === true : commitSizes === undefined;
     return maySpan && isOneCommit;
   }
 
@@ -266,10 +271,10 @@ export class Transactions {
 }
 
 function specOf({ intent, permit }: Admitted, txn: Resolved, deadlineMs: number): CoordinatorSpec {
-  const { omitsResults, isRebuild } = intent;
+  const { omitsResults, onCommitted, isRebuild } = intent;
   const identity = identityOf(intent);
   const provenance = provenanceOf(intent.txn, intent.keyspace, intent.attribution);
-  return { txn, identity, deadlineMs, omitsResults, isRebuild, requester: permit, provenance };
+  return { txn, identity, deadlineMs, omitsResults, onCommitted, isRebuild, requester: permit, provenance };
 }
 
 /** Repeating a read is harmless, and a record of it would only shorten the retention of others (R69). */

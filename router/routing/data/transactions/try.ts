@@ -35,6 +35,7 @@ export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority">, 
   readonly isUnlimited: true | undefined;
   readonly abortId: string | undefined;
   readonly leftMs: () => number;
+  readonly prepareMs: number;
   readonly isRebuild: boolean | undefined;
   readonly mayDecide: MayDecide | undefined;
 }
@@ -116,7 +117,7 @@ export class Try {
    *   of the claim takes precedence, because a used key explains a failed condition (R22).
    */
   #prepare(): Procedure<StepResult | undefined> {
-    const { plan, leftMs } = this.#spec;
+    const { plan, prepareMs } = this.#spec;
     const home = addressOf(plan.home);
     const isSole = plan.others.length === 1;
     let awaitsClaim = plan.others.some(({ claim }) => claim !== undefined);
@@ -132,7 +133,7 @@ export class Try {
           isSole,
           claim: part.claim,
         };
-        this.#sender.send(this.#targetOf(part), step, leftMs(), (result) => {
+        this.#sender.send(this.#targetOf(part), step, prepareMs, (result) => {
           this.#onPrepared(part, result);
           const isClaim = part.claim !== undefined;
           if (isClaim) awaitsClaim = false;
@@ -215,8 +216,15 @@ export class Try {
     const ranges = planned.map(
       (range): CountedRange => (range.keys === undefined ? range : { ...range, countsSlots: true }),
     );
+    // A part has one commit, in which a rejected operation leaves the others alone.
+    const { mode } = this.#spec.request;
     return {
-      txn: { if: txn.if, then: txn.then, else: txn.else, mode: this.#spec.request.mode },
+      txn: {
+        if: txn.if,
+        then: txn.then,
+        else: txn.else,
+        mode: mode === "independent" ? "best_effort" : mode,
+      },
       ranges,
       positions,
     };
