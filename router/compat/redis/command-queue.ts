@@ -1,16 +1,14 @@
-import { carriedBytes, equalBytes, type GroupId, latin1Of, txnOpsMax, txnReadBytesMax } from "#proto";
+import { equalBytes, type GroupId, txnOpsMax } from "#proto";
 import { type HttpLimits, readsMaxOf, type UnreadResponses } from "#router/http";
-import { commandOpsMax, type Failure, type Requester } from "#router/routing";
+import type { Failure, Requester } from "#router/routing";
 import type { Clock } from "#runtime";
+import { batchAcrossShards, batchInShard, conflict } from "./batches.ts";
 import type { OpResult } from "./command.ts";
 import { ConcurrentReads, type Gets } from "./concurrent-reads.ts";
 import type { KeyRequest } from "./databases.ts";
 import { earlierWriteFailed, errorOf, isClusterFailure } from "./errors.ts";
 import type { Operation } from "./pending-command.ts";
 import type { Reply } from "./reply.ts";
-
-/** The most that a batch of writes should carry. */
-const batchBytesMax = 256 * 1024;
 
 /** A step that runs alone, such as a transaction. */
 export interface Exclusive {
@@ -22,6 +20,8 @@ export interface Exclusive {
 
 export type Step = Operation | Exclusive;
 
+type BatchRequest = Pick<KeyRequest, "ops" | "requester" | "spansShards" | "onCommitted">;
+
 export interface CommandQueueOptions {
   readonly clock: Clock;
   readonly limits: () => HttpLimits;
@@ -30,15 +30,13 @@ export interface CommandQueueOptions {
   /** The shard of a key, according to the route cache. */
   shardOf(key: Uint8Array): GroupId | undefined;
   /** Sends operations in one request. `done` is called once for each. */
-  perform(
-    request: Pick<KeyRequest, "ops" | "requester">,
-    done: (outcome: OpResult, index: number) => void,
-  ): void;
+  perform(request: BatchRequest, done: (outcome: OpResult, index: number) => void): void;
 }
 
 /**
  * Runs the steps of one connection so that they take effect in their order (R133, ADR 120). At any time it
- * has in flight either some gets, or one batch of operations for one shard, or one exclusive step.
+ * has in flight either some gets, or one batch of operations, or one exclusive step. Only a batch across
+ * shards may start while earlier ones have committed and still wait for their results.
  */
 export class CommandQueue {
   readonly #options: CommandQueueOptions;
@@ -56,6 +54,8 @@ export class CommandQueue {
   #mayRead = true;
   /** Lowered while the route cache has not learnt of a split. */
   #batchOpsMax = txnOpsMax;
+  /** The batches across shards that have committed, and hold locks until their results arrive. */
+  readonly #finishing = new Set<readonly Operation[]>();
 
   constructor(options: CommandQueueOptions) {
     this.#options = options;
@@ -84,9 +84,9 @@ export class CommandQueue {
     this.#back.push(step);
   }
 
-  /** Lets the exclusive step in flight continue as these writes, before all waiting steps. */
-  continueWith(writes: readonly Operation[]): void {
-    this.#front.push(...writes.toReversed());
+  /** Lets the step in flight continue as these operations, before all waiting steps. */
+  continueWith(operations: readonly Operation[]): void {
+    this.#front.push(...operations.toReversed());
   }
 
   /** @param mayRead - false while the client is not consuming its replies */
@@ -115,13 +115,36 @@ export class CommandQueue {
   #startNext(): boolean {
     const step = this.#next;
     if (step === undefined) return false;
-    if ("op" in step && isGet(step)) return this.#startRead(step);
-    if (this.#reads.count > 0) return false;
-    this.#isBusy = true;
-    this.#front.pop();
-    if ("op" in step) this.#sendBatch(this.#batchFrom(step));
-    else step.run((reply) => this.#finish(isClusterFailure(reply)));
+    const isIdle = this.#reads.count === 0;
+    const { shardOf, limits } = this.#options;
+    const rules = { shardOf, mayRead: this.#mayRead };
+    const maySpan = isIdle && this.#front.length + this.#back.length > 1;
+    const across = maySpan ? batchAcrossShards(this.#operations(), rules, this.#reads.areSmall) : undefined;
+    if (this.#finishing.values().some((earlier) => across === undefined || conflict(earlier, across)))
+      return false;
+    if (across !== undefined) this.#sendAcrossShards(across);
+    else if ("op" in step && isGet(step)) return this.#startRead(step);
+    else if (!isIdle) return false;
+    else if ("op" in step) {
+      const size = { opsMax: this.#batchOpsMax, valueBytesMax: limits().maxValueBytes };
+      const batch = batchInShard(step, this.#operations(), rules, size);
+      this.#send(batch, requestOf(batch), (outcomes) => this.#finish(this.#endBatch(batch, outcomes)));
+    } else {
+      this.#isBusy = true;
+      this.#front.pop();
+      step.run((reply) => this.#finish(isClusterFailure(reply)));
+    }
     return true;
+  }
+
+  /** The waiting operations before the first exclusive step. */
+  *#operations(): Generator<Operation> {
+    const { length } = this.#front;
+    for (let at = 0; ; at++) {
+      const step = at < length ? this.#front[length - 1 - at] : this.#back[at - length];
+      if (step === undefined || !("op" in step)) return;
+      yield step;
+    }
   }
 
   /** @returns false if the get must wait */
@@ -166,46 +189,44 @@ export class CommandQueue {
     for (const step of this.#remove(isForShard)) if ("op" in step) this.#end(step, failure);
   }
 
-  /**
-   * Takes the operations that follow a write in its shard. A response holds few values of the largest size,
-   * so a further get may have to be repeated, and no write of its key may follow it in the batch.
-   */
-  #batchFrom(first: Operation): Operation[] {
-    const { shardOf, limits } = this.#options;
-    const shard = shardOf(first.op.key);
-    const batch = [first];
-    let bytes = carriedBytes(first.op);
-    let certainGets = Math.floor(txnReadBytesMax / limits().maxValueBytes);
-    // The stored values of a page of deletes may be large, and the shard must load them within the timeout.
-    const opsMax = Math.min(this.#batchOpsMax, first.command.work.ops.length > 1 ? commandOpsMax : txnOpsMax);
-    const uncertainKeys = new Set<string>();
-    for (let next = this.#next; next !== undefined && "op" in next; next = this.#next) {
-      const { op } = next;
-      bytes += op.key.length + carriedBytes(op);
-      if (batch.length >= opsMax || bytes > batchBytesMax) break;
-      if (!equalBytes(op.key, first.op.key) && (shard === undefined || shardOf(op.key) !== shard)) break;
-      if (op.kind === "get") {
-        if (!this.#mayRead || next.isUnordered) break;
-        if (certainGets === 0) uncertainKeys.add(latin1Of(op.key));
-        else certainGets -= 1;
-      } else if (uncertainKeys.size > 0 && uncertainKeys.has(latin1Of(op.key))) break;
-      batch.push(next);
-      this.#front.pop();
-    }
-    return batch;
-  }
-
-  #sendBatch(batch: readonly Operation[]): void {
+  /** @param batch - the first waiting steps */
+  #send(batch: readonly Operation[], request: BatchRequest, done: (outcomes: OpResult[]) => void): void {
+    this.#isBusy = true;
+    for (const operation of batch) if (this.#next === operation) this.#front.pop();
     const outcomes: OpResult[] = new Array(batch.length);
     let open = batch.length;
-    this.#options.perform(requestOf(batch), (outcome, index) => {
+    this.#options.perform(request, (outcome, index) => {
       outcomes[index] = outcome;
       open -= 1;
-      if (open === 0) this.#endBatch(batch, outcomes);
+      if (open === 0) done(outcomes);
     });
   }
 
-  #endBatch(batch: readonly Operation[], outcomes: readonly OpResult[]): void {
+  /**
+   * The commit fixes the batch's place in the order (R87), so the next batch can share its last round.
+   *
+   * A batch without an effect is repeated shard by shard. Its commands then take no locks, and each has an
+   * outcome of its own, whether the transaction has met other locks, a limit, or a shard that is down.
+   */
+  #sendAcrossShards(batch: readonly Operation[]): void {
+    const onCommitted = (): void => {
+      this.#finishing.add(batch);
+      this.#finish(false);
+    };
+    this.#send(batch, { ...requestOf(batch), spansShards: true, onCommitted }, (outcomes) => {
+      if (this.#finishing.has(batch)) {
+        this.#endBatch(batch, outcomes);
+        this.#finishing.delete(batch);
+        this.#advance();
+      } else if (hadNoEffect(batch, outcomes)) {
+        this.continueWith(batch.map((operation) => ({ ...operation, isDivided: true })));
+        this.#finish(false);
+      } else this.#finish(this.#endBatch(batch, outcomes));
+    });
+  }
+
+  /** @returns whether the cluster has failed a write */
+  #endBatch(batch: readonly Operation[], outcomes: readonly OpResult[]): boolean {
     const repeated: Operation[] = [];
     let failure: Failure | undefined;
     this.#batchOpsMax = txnOpsMax;
@@ -224,7 +245,7 @@ export class CommandQueue {
       }
     }
     this.#front.push(...repeated.reverse());
-    this.#finish(failure !== undefined && isClusterFailure(errorOf(failure)));
+    return failure !== undefined && isClusterFailure(errorOf(failure));
   }
 
   /** @param hasFailed - a write is missing or may still be applied, so the waiting writes must not pass it */
@@ -263,7 +284,13 @@ function sharesRead(first: Operation, next: Step | undefined): next is Operation
   return next.isUnordered === first.isUnordered && equalBytes(next.op.key, first.op.key);
 }
 
-function requestOf(operations: readonly Operation[]): Pick<KeyRequest, "ops" | "requester"> {
+/** Whether all operations have failed, and none may have been applied. */
+function hadNoEffect(batch: readonly Operation[], outcomes: readonly OpResult[]): boolean {
+  const isRead = batch.every(isGet);
+  return outcomes.every((one) => one.kind === "failed" && (isRead || one.outcome === "not_applied"));
+}
+
+function requestOf(operations: readonly Operation[]): BatchRequest {
   const beginWait: Requester["beginWait"] = (budget) =>
     operations.every(({ command }) => command.responder.requester?.beginWait(budget) !== false);
   return { ops: operations.map(({ op }) => op), requester: { beginWait } };

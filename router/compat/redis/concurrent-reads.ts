@@ -33,6 +33,8 @@ export interface ConcurrentReadsOptions {
 export class ConcurrentReads {
   /** How many gets may be in flight (R41). */
   window: number = firstReadWindow;
+  /** The last value was too small to need the admission of its memory. */
+  areSmall = false;
   /** How many gets have not ended. */
   count = 0;
   readonly #options: ConcurrentReadsOptions;
@@ -56,6 +58,7 @@ export class ConcurrentReads {
   /** Adapts the window to the size of a value that the connection has read. */
   adapt(outcome: OpResult): void {
     const { windowMax } = this.#options;
+    this.areSmall = valueBytesOf(outcome) < countedBytesMin;
     this.window =
       outcome.kind === "failed" ? 1 : nextReadWindow(this.window, valueBytesOf(outcome), windowMax);
   }

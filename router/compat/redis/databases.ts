@@ -60,7 +60,7 @@ export class Databases {
   }
 
   /**
-   * Executes operations of one shard in order, and independently of each other. Gets alone must have one key.
+   * Executes operations in order, and independently of each other.
    * @param done - called once per operation
    */
   perform(database: number, request: KeyRequest, done: OpDone): void {

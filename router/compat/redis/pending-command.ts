@@ -21,6 +21,8 @@ export interface Operation {
   readonly isUnordered: boolean;
   /** For a get that is repeated because its value did not fit a response: the revision that it has found. */
   readonly revision?: number;
+  /** Its batch across shards has failed, so it goes shard by shard. */
+  readonly isDivided?: true;
 }
 
 /** Collects the outcomes of a command's operations, and replies after the last. */

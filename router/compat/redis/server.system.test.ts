@@ -144,7 +144,8 @@ it("executes all commands that a client sent before it half-closed", { tags: ["s
   const count = 3_000;
   const replies = await fixture.send(...Array.from({ length: count }, (_, i) => `SET key${i} x`));
   expect(replies).toEqual(Array(count).fill("+OK"));
-  expect(fixture.requests).toHaveLength(count);
+  // The fixture rejects batches, so each command is sent by itself in the end.
+  expect(fixture.requests.filter((intent) => "txn" in intent && !intent.spansShards)).toHaveLength(count);
 });
 
 it("a database command waits for earlier commands and blocks later ones", async () => {
