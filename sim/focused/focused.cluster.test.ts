@@ -11,6 +11,7 @@ import { damage } from "./damage.ts";
 import { deadShard } from "./dead-shard/mod.ts";
 import { lockDelay } from "./lock-delay.ts";
 import { recovery } from "./recovery.ts";
+import { redisOrder } from "./redis-order.ts";
 import { redisScripts } from "./redis-scripts.ts";
 import { redisWatch } from "./redis-watch.ts";
 import { type Focus, runFocused } from "./run.ts";
@@ -76,6 +77,9 @@ it("R74: EXEC never commits after a watched key was modified", () =>
 
 it("R127: scripts are serializable, and apply once", () =>
   expectExercised(redisScripts, ["sums read by a script", "transfers by a script"]));
+
+it("R133: the pipelined commands of a connection take effect in order, and once", () =>
+  expectExercised(redisOrder, ["chains written", "chains read during a write"]));
 
 it("R83: a revocation holds behind a cut link, and after a restart beside a stale member", () =>
   expectExercised(storedTokens, [

@@ -15,6 +15,7 @@ import { emptyShards } from "./empty-shards.ts";
 import { largeRanges } from "./large-ranges.ts";
 import { lockDelay } from "./lock-delay.ts";
 import { recovery } from "./recovery.ts";
+import { redisOrder } from "./redis-order.ts";
 import { redisScripts } from "./redis-scripts.ts";
 import { redisWatch } from "./redis-watch.ts";
 import { reservations } from "./reservations.ts";
@@ -31,6 +32,7 @@ export const focuses: readonly Focus[] = [
   lockDelay,
   redisWatch,
   redisScripts,
+  redisOrder,
   storedTokens,
   reservations,
   largeRanges,

@@ -41,32 +41,45 @@ export class RedisClient {
 
   /** @returns the reply in RESP2 with spaces for line ends, or undefined once the connection is broken */
   async call(...words: readonly string[]): Promise<string | undefined> {
+    return (await this.pipeline([words], timeoutMs))?.[0];
+  }
+
+  /**
+   * Sends commands together.
+   * @param boundMs - the time by which all must have their replies
+   */
+  async pipeline(commands: readonly (readonly string[])[], boundMs: number): Promise<string[] | undefined> {
     if (this.#isBroken) return undefined;
-    const reply = await this.#run.send<string | undefined>(
-      this.#endpoint,
-      words.join(" "),
-      timeoutMs,
-      (front, done) => {
-        const { router } = front;
-        this.#connection ??= { router, state: this.#connect(front) };
-        // A connection ends with its process.
-        if (this.#connection.router !== router) return done(undefined);
-        const { state } = this.#connection;
+    const what = commands.map((words) => words.join(" ")).join("; ");
+    const all = await this.#run.send<string[] | undefined>(this.#endpoint, what, boundMs, (front, done) => {
+      const { router } = front;
+      this.#connection ??= { router, state: this.#connect(front) };
+      // A connection ends with its process.
+      if (this.#connection.router !== router) return done(undefined);
+      const { state } = this.#connection;
+      const replies: string[] = [];
+      let open = commands.length;
+      // The commands arrive in one or two reads of the socket.
+      const secondRead = commands.length === 1 ? 0 : this.#random.below(commands.length);
+      for (const [at, words] of commands.entries()) {
+        if (at > 0 && at === secondRead) state.dispatch(true);
         const command = { args: words.map((word) => Buffer.from(word)), bytes: 0, isTooLarge: false };
         state.serve(command, {
           respond: (given) => {
             const writer = new ReplyWriter();
             writer.write(given, 2);
-            done(writer.take().join("").replaceAll("\r\n", " ").trim());
+            replies[at] = writer.take().join("").replaceAll("\r\n", " ").trim();
+            open -= 1;
+            if (open === 0) done(replies);
           },
           reserve: () => {},
           isBlocking: () => false,
         });
-        state.dispatch(true);
-      },
-    );
-    this.#isBroken = reply === undefined;
-    return reply;
+      }
+      state.dispatch(true);
+    });
+    this.#isBroken = all === undefined;
+    return all;
   }
 
   #connect({ router, services }: Front): RedisConnectionState {
