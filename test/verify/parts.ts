@@ -144,6 +144,7 @@ const simulations = [
   ["version-log", "reads of the past beside purges, splits and merges", [sim, "--focus", "version-log"]],
   ["lock-delay", "Consul's lock delay", [sim, "--focus", "lock-delay"]],
   ["redis-watch", "Redis's WATCH", [sim, "--focus", "redis-watch"]],
+  ["redis-order", "Redis's pipelines", [sim, "--focus", "redis-order"]],
   ["redis-scripts", "Redis's scripts", [sim, "--focus", "redis-scripts"]],
   ["tokens", "stored tokens", [sim, "--focus", "tokens"]],
   ["reservations", "reservations", [sim, "--focus", "reservations"]],
