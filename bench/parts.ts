@@ -1,7 +1,6 @@
 /** The parts of `npm run bench`. Each starts its servers, measures them and returns its result. @module */
 
 import { join } from "node:path";
-import { freePorts, root } from "#test/support";
 import type { PartResult } from "./report/page.ts";
 import { type Run, start, startContenders } from "./run.ts";
 import { measureArchiver } from "./scenarios/archiver.ts";
@@ -22,7 +21,7 @@ import { movesReport } from "./scenarios/moves/report.ts";
 import { measureOperations } from "./scenarios/operations/measure.ts";
 import { operationsReport } from "./scenarios/operations/report.ts";
 import { measurePlacement } from "./scenarios/placement/measure.ts";
-import { measureRedis, type RedisTarget, redisHeadlines, redisReport } from "./scenarios/redis.ts";
+import { measureRedis } from "./scenarios/redis.ts";
 import { measureReplace } from "./scenarios/replace/measure.ts";
 import { measureFullNode } from "./scenarios/rows/full-node.ts";
 import { measureScale, scaleReport, shardsPerNode } from "./scenarios/scale.ts";
@@ -38,9 +37,7 @@ import type { ThroughputOptions } from "./scenarios/throughput.ts";
 import { measureWatchers } from "./scenarios/watchers.ts";
 import { describeSplits } from "./servers/admin.ts";
 import { canSetQuotas } from "./servers/cpu-quota.ts";
-import { setWindow, shortWindowMs, untilPruned } from "./servers/history.ts";
 import type { Kvorum } from "./servers/kvorum.ts";
-import { redisVersion, startRedis, waitEnvironment } from "./servers/redis.ts";
 import type { PartName } from "./settings.ts";
 
 /** The shard count of the second cluster on which snapshots are opened. */
@@ -76,30 +73,7 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<PartResult>>
 
   crossing: async (run) => ({ report: costReport(await measureCost(run)) }),
 
-  async redis(run) {
-    if (redisVersion() === undefined) throw new Error("redis-server and redis-benchmark are not installed");
-    const redisPort = await freePorts(1);
-    const kvorum = await start(run, "kvorum", { layout: "range", shards: 1, redisPort });
-    await setWindow(kvorum, shortWindowMs);
-    const redis = await startRedis(join(run.directory, "redis"), run.scope);
-    const targets: readonly RedisTarget[] = [
-      {
-        ...kvorum,
-        system: "kvorum",
-        port: redisPort,
-        environment: {},
-        untilSettled: () => untilPruned(kvorum),
-      },
-      {
-        ...redis,
-        system: "redis",
-        environment: waitEnvironment(root, run.directory),
-        untilSettled: () => Promise.resolve(),
-      },
-    ];
-    const samples = await measureRedis(targets, { ...run, requests: run.redisRequests });
-    return { report: redisReport(samples), headlines: redisHeadlines(samples) };
-  },
+  redis: measureRedis,
 
   async shards(run) {
     const results: ShardsResult[] = [];

@@ -18,6 +18,7 @@ import {
 } from "./scenarios/large/cases.ts";
 import { recordsMax } from "./scenarios/large/records.ts";
 import { publishedRows, type RowName, rowNames } from "./scenarios/operations/rows.ts";
+import { type RedisRow, redisRows } from "./scenarios/redis-rows.ts";
 import { type ReplaceCase, replaceCases } from "./scenarios/replace/cases.ts";
 import { type Layout, layouts } from "./servers/kvorum.ts";
 
@@ -91,6 +92,7 @@ export interface Settings {
   readonly crossingWarmUpSeconds: number;
   readonly crossingSeconds: number;
   readonly crossingTurns: number;
+  readonly redisRows: readonly RedisRow[];
   readonly redisRequests: number;
   readonly shardCounts: readonly number[];
   readonly idleSeconds: number;
@@ -197,7 +199,7 @@ function withPeerOptions(command: Command): Command {
     .option("--layouts <NAMES>", `${compared}: any of ${layouts.join(", ")}`, someOf(layouts), layouts)
     .option(
       "--baseline <DIR>",
-      `${compared}, crossing, history, archiver, large, replace, moves: a built checkout`,
+      `${compared}, crossing, redis, history, archiver, large, replace, moves: a built checkout`,
     )
     .option("--sync-delay-ms <N>", `${compared}: delay added to every disk sync`, positive, 0)
     .option("--service-rates <N,…>", "service: mean calls per second", counts, [100])
@@ -207,7 +209,7 @@ function withPeerOptions(command: Command): Command {
     .option("--client-calls <NAMES>", calls, someOf(clientCalls), clientCalls)
     .option("--in-flight <N,…>", "client: concurrent calls", counts, [256])
     .option("--client-warm-up-seconds <N>", "client, scale: warm-up of each system", positive, 20)
-    .option("--client-keys <N>", "service, client, scale: number of keys", atMost(keysMax), 10_000)
+    .option("--client-keys <N>", "service, client, scale, redis: number of keys", atMost(keysMax), 10_000)
     .option(
       "--operations <NAMES>",
       `operations: any of ${rowNames.join(", ")}`,
@@ -217,6 +219,7 @@ function withPeerOptions(command: Command): Command {
     .option("--operations-warm-up-seconds <N>", "operations: warm-up of each row", positive, 6)
     .option("--operations-seconds <N>", "operations: length of each turn", positive, 5)
     .option("--operations-turns <N>", "operations: turns of each system", count, 3)
+    .option("--redis-rows <NAMES>", `redis: any of ${redisRows.join(", ")}`, someOf(redisRows), redisRows)
     .option("--redis-requests <N>", "redis: requests per measurement", count, 40_000);
 }
 

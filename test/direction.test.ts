@@ -77,7 +77,7 @@ const modules: Readonly<Record<string, Module>> = {
   web: { imports: ["client"], packages: ["diff", "preact", "uplot", "vite"] },
   bench: {
     imports: [...product, "client", "node", "sim", "test"],
-    packages: ["commander", "@msgpack/msgpack", "etcd3", "mongodb", "age-encryption"],
+    packages: ["commander", "@msgpack/msgpack", "etcd3", "ioredis", "mongodb", "age-encryption"],
   },
   test: {
     imports: [...product, "client", "node", "backup", "sim"],

@@ -1,10 +1,18 @@
 /** Runs `redis-benchmark` against Kvorum, and against a Redis that is configured for durability. @module */
 import { execFile } from "node:child_process";
+import { join } from "node:path";
 import { promisify } from "node:util";
+import { freePorts, root } from "#test/support";
 import { comparisonTables } from "../report/comparison.ts";
 import type { Headline } from "../report/headlines.ts";
-import { pruningLeadInMs } from "../servers/history.ts";
+import type { PartResult } from "../report/page.ts";
+import { checkoutsOf, type Run, start } from "../run.ts";
+import { describeSplits } from "../servers/admin.ts";
+import { pruningLeadInMs, setWindow, shortWindowMs, untilPruned } from "../servers/history.ts";
+import type { Kvorum } from "../servers/kvorum.ts";
 import { cpuUs } from "../servers/proc.ts";
+import { redisVersion, startRedis, waitEnvironment } from "../servers/redis.ts";
+import { measureShared, sharedReport } from "./redis-shared.ts";
 
 const commands = ["SET", "GET"] as const;
 const pipelines = [1, 16] as const;
@@ -12,8 +20,9 @@ const clients = 64;
 const runLimitMs = 600_000;
 
 /** A server that speaks the Redis protocol. */
-export interface RedisTarget {
-  readonly system: "kvorum" | "redis";
+interface RedisTarget {
+  /** `kvorum`, `baseline` or `redis`. */
+  readonly system: string;
   readonly port: number;
   /** Environment variables for redis-benchmark. */
   readonly environment: Readonly<Record<string, string>>;
@@ -23,7 +32,7 @@ export interface RedisTarget {
   untilSettled(): Promise<unknown>;
 }
 
-export interface RedisOptions {
+interface RedisOptions {
   readonly repetitions: number;
   /** Per measurement. */
   readonly requests: number;
@@ -46,9 +55,42 @@ export interface RedisSample extends Cell {
   readonly serverCpuUs: number;
 }
 
+export async function measureRedis(run: Run): Promise<PartResult> {
+  const cells = commands
+    .flatMap((command) => pipelines.map((pipeline) => ({ command, pipeline })))
+    .filter(({ command, pipeline }) => run.redisRows.includes(`${command}-${pipeline}`));
+  const result = cells.length === 0 ? { report: "" } : await compareServers(run, cells);
+  await run.scope.end();
+  if (!run.redisRows.includes("shared")) return result;
+  return { ...result, report: `${result.report}\n\n${sharedReport(await measureShared(run))}`.trim() };
+}
+
+/** Measures each build of Kvorum, and Redis if it is installed. */
+async function compareServers(run: Run, cells: readonly Cell[]): Promise<PartResult> {
+  const targets: RedisTarget[] = [];
+  const clusters = new Map<string, Kvorum>();
+  for (const [system, checkout] of checkoutsOf(run)) {
+    const port = await freePorts(1);
+    const main = join(checkout, "dist/node/main.js");
+    const kvorum = await start(run, system, { layout: "range", shards: 1, redisPort: port, main });
+    await setWindow(kvorum, shortWindowMs);
+    clusters.set(system, kvorum);
+    targets.push({ ...kvorum, system, port, environment: {}, untilSettled: () => untilPruned(kvorum) });
+  }
+  if (redisVersion() !== undefined) {
+    const redis = await startRedis(join(run.directory, "redis"), run.scope);
+    const environment = waitEnvironment(root, run.directory);
+    targets.push({ ...redis, system: "redis", environment, untilSettled: () => Promise.resolve() });
+  }
+  const samples = await measureCells(targets, cells, { ...run, requests: run.redisRequests });
+  for (const [system, kvorum] of clusters) run.log(`${system}: ${await describeSplits(kvorum)}`);
+  return { report: redisReport(samples), headlines: redisHeadlines(samples) };
+}
+
 /** Measures the servers back to back in alternating order, so that the machine's drift affects all alike. */
-export async function measureRedis(
+async function measureCells(
   targets: readonly RedisTarget[],
+  cells: readonly Cell[],
   options: RedisOptions,
 ): Promise<readonly RedisSample[]> {
   const samples: RedisSample[] = [];
@@ -60,19 +102,18 @@ export async function measureRedis(
   }
   for (let repetition = 1; repetition <= options.repetitions; repetition++) {
     const order = repetition % 2 === 0 ? targets.toReversed() : targets;
-    for (const command of commands)
-      for (const pipeline of pipelines)
-        for (const target of order) {
-          const cell = { command, pipeline };
-          if (command === "SET") await leadIn(target, cell, options);
-          const sample = await measure(target, cell, options);
-          await target.untilSettled();
-          samples.push(sample);
-          const rate = `${Math.round(sample.perSecond)}/s  p50 ${sample.p50Ms} ms`;
-          options.log(
-            `${repetition}/${options.repetitions} ${command} × ${pipeline} ${target.system}: ${rate}`,
-          );
-        }
+    for (const cell of cells)
+      for (const target of order) {
+        const { command, pipeline } = cell;
+        if (command === "SET") await leadIn(target, cell, options);
+        const sample = await measure(target, cell, options);
+        await target.untilSettled();
+        samples.push(sample);
+        const rate = `${Math.round(sample.perSecond)}/s  p50 ${sample.p50Ms} ms`;
+        options.log(
+          `${repetition}/${options.repetitions} ${command} × ${pipeline} ${target.system}: ${rate}`,
+        );
+      }
   }
   return samples;
 }
@@ -118,7 +159,7 @@ export function figuresIn(csv: string, command: string): Pick<RedisSample, "perS
   return { perSecond, p50Ms, p99Ms };
 }
 
-export function redisReport(samples: readonly RedisSample[]): string {
+function redisReport(samples: readonly RedisSample[]): string {
   return comparisonTables(samples, {
     title: "command, pipeline",
     nameOf: ({ command, pipeline }) => `${command}, ${pipeline}`,
