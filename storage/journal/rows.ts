@@ -64,6 +64,11 @@ export function keyTextAt(page: Page, at: number): string {
   return page.bytes.toString("latin1", at + rowHeaderBytes, at + rowHeaderBytes + keyBytesAt(page, at));
 }
 
+/** The row's key, after one character that has the code of its family. */
+export function familyKeyTextAt(page: Page, at: number): string {
+  return String.fromCharCode(familyCode(familyOf(kindAt(page, at)))) + keyTextAt(page, at);
+}
+
 /** Adds the row's put or delete to `batch`. */
 export function addRowTo(batch: Pick<Batch, "put" | "delete">, page: Page, at: number): void {
   const kind = kindAt(page, at);

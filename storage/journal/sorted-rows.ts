@@ -2,7 +2,7 @@ import type { Range } from "../contract/engine.ts";
 import { keyText } from "../rows/key-text.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
 import type { RowTable } from "./row-table.ts";
-import { familyCode, familyOf, keyTextAt, kindAt } from "./rows.ts";
+import { familyCode, familyKeyTextAt } from "./rows.ts";
 import type { Tail } from "./tail.ts";
 
 /** Sorting one row costs about as much as visiting this many slots of the hash table. */
@@ -66,7 +66,6 @@ export class SortedRowIndex {
   #add(index: SortedMap<number>, position: number): void {
     const chunk = this.#tail.find(position);
     if (chunk === undefined) return;
-    const at = position - chunk.start;
-    index.set(String.fromCharCode(familyCode(familyOf(kindAt(chunk, at)))) + keyTextAt(chunk, at), position);
+    index.set(familyKeyTextAt(chunk, position - chunk.start), position);
   }
 }
