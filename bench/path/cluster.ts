@@ -34,6 +34,7 @@ const journalLimits: JournalLimits = {
   chunkBytes: 64 * 1024,
   lagBytes: 256 * 1024,
   stateLagBytes: 768 * 1024,
+  hotLagBytes: 768 * 1024,
 };
 const compactLogBytes = journalLimits.journalBytes / 32;
 

@@ -9,7 +9,7 @@ const firstReads = [5, 15, 26, 7, 9, 28, 45, 30, 10, 126];
 
 /** Each ADR is under exactly one heading, that of the module which it concerns most. */
 const numbersByHeading: Readonly<Record<string, readonly number[]>> = {
-  "Storage (`storage`)": [5, 18, 33, 34, 36, 83, 84, 86, 104, 106],
+  "Storage (`storage`)": [5, 18, 33, 34, 36, 83, 84, 86, 104, 106, 144],
   "Replication (`raft`)": [2, 12, 15, 16, 27, 62, 65, 85, 89, 115, 145],
   "Messages between nodes (`transport`)": [14, 94],
   "Writes, transactions and reads (`shard`)": [7, 9, 19, 25, 28, 30, 40, 45, 67, 103],

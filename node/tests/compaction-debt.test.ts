@@ -17,6 +17,7 @@ const limits = {
     chunkBytes: unit,
     lagBytes: unit,
     stateLagBytes: 2 * unit,
+    hotLagBytes: 2 * unit,
   },
   cache: { bytes: unit, rows: 64 },
   reclaim: {

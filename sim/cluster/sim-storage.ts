@@ -10,6 +10,7 @@ const limits: StackParts["limits"] = {
     chunkBytes: 16 * 1024,
     lagBytes: 8 * 1024,
     stateLagBytes: 24 * 1024,
+    hotLagBytes: 32 * 1024,
   },
   cache: { bytes: 16 * 1024, rows: 64 },
   reclaim: {
@@ -24,7 +25,7 @@ const limits: StackParts["limits"] = {
 /** A run has few keys, which would otherwise never leave the memtable and the row cache. */
 const coldLimits: StackParts["limits"] = {
   ...limits,
-  journal: { ...limits.journal, lagBytes: 512 },
+  journal: { ...limits.journal, lagBytes: 512, hotLagBytes: 512 },
   cache: { bytes: 4 * 1024, rows: 2 },
 };
 

@@ -41,6 +41,7 @@ describe("an ingest on a simulated disk", () => {
     chunkBytes: 4096,
     lagBytes: 2048,
     stateLagBytes: 8192,
+    hotLagBytes: 8192,
   };
 
   function open(disk: MemoryDisk, seed = 1, fileBytes = journal.fileBytes) {

@@ -17,6 +17,7 @@ const journal = {
   chunkBytes: 512,
   lagBytes: 256,
   stateLagBytes: 256,
+  hotLagBytes: 256,
 };
 const limits = { journal, cache: { bytes: 4096, rows: 64 }, reclaim: reclaimLimits };
 const entryKey = writeLogKey({ log: 258, counter: 1 });

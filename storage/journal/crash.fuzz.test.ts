@@ -9,7 +9,14 @@ import { MemoryFiles } from "../testing/memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 
 /** Small enough that files are retired every few writes. */
-const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256, stateLagBytes: 1536 };
+const limits = {
+  fileBytes: 2048,
+  journalBytes: 6144,
+  chunkBytes: 1024,
+  lagBytes: 256,
+  stateLagBytes: 1024,
+  hotLagBytes: 1536,
+};
 
 function open(disk: MemoryDisk, clock: VirtualClock, random: Random): Engine {
   const base = openMemory(disk, { clock });

@@ -8,7 +8,14 @@ import { openMemory } from "../testing/memory-engine.ts";
 import { MemoryFiles } from "../testing/memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 
-const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256, stateLagBytes: 1536 };
+const limits = {
+  fileBytes: 2048,
+  journalBytes: 6144,
+  chunkBytes: 1024,
+  lagBytes: 256,
+  stateLagBytes: 1536,
+  hotLagBytes: 1536,
+};
 
 function open(disk: MemoryDisk): Engine {
   const files = new MemoryFiles(disk);

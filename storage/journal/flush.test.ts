@@ -15,6 +15,7 @@ const limits = {
   chunkBytes: 4096,
   lagBytes: 2048,
   stateLagBytes: 8192,
+  hotLagBytes: 8192,
 };
 const smallFileBytes = limits.fileBytes / 16;
 

@@ -138,6 +138,11 @@ export class Journal {
     return this.#live;
   }
 
+  /** The size of those files. */
+  get liveBytes(): number {
+    return this.#live.reduce((sum, { file }) => sum + file.bytes, 0);
+  }
+
   /** The number of the newest file that has records, or 0. */
   get newestNumber(): number {
     return this.#live.at(-1)?.id.number ?? 0;

@@ -35,8 +35,10 @@ import { WriteBehind } from "./write-behind.ts";
 /** Unsynced rows wait for the next synced write, until this many bytes have accumulated. */
 const unflushedBytesMax = 128 * 1024;
 
-/** Even without writes, rows reach the base within twice this time, so deleted ones can free space. */
+/** Unless the node is busy, rows reach the base within twice this time, so deleted ones can free space. */
 const lagMsMax = 2000;
+/** A busy node writes `hotLagBytes` within this many such times, so its rows need no timer. */
+const busyPeriodsMax = 16;
 
 export interface JournaledOptions {
   readonly files: JournalFiles;
@@ -70,6 +72,7 @@ export class JournaledEngine extends EngineWrapper {
   readonly #clock: Clock;
   /** The callbacks of flushes and compactions that wait for write-behind. */
   readonly #jobs: Set<Done> = new Set();
+  readonly #busyBytesMin: number;
   #lagTimer: Cancel | undefined;
   #failure: Error | undefined;
   #closing: Promise<void> | undefined;
@@ -80,6 +83,7 @@ export class JournaledEngine extends EngineWrapper {
     super(base);
     const { files, clock, random, watermark, limits = journalLimits } = options;
     this.#clock = clock;
+    this.#busyBytesMin = Math.max(limits.lagBytes, limits.hotLagBytes / busyPeriodsMax);
     const logs = logsInBase(base);
     const recovered = replay(base, files, logs, watermark?.recorded);
     const onDurable = (): void => this.#onDurable();
@@ -113,6 +117,7 @@ export class JournaledEngine extends EngineWrapper {
     this.#mustNotBeClosed();
     const page = this.inner.scan(range, options);
     if (!(options.limit > 0)) return page;
+    this.#writeBehind.noteScan(range.family);
     const changes = this.#changesOver(range, page, options);
     return changes === undefined ? page : pageOf(this.#merged(range, page, changes, options), options);
   }
@@ -211,7 +216,7 @@ export class JournaledEngine extends EngineWrapper {
 
   override approximateSize(range: Range): RangeSize {
     this.#mustNotBeClosed();
-    return mergedSize(this, this.inner, this.#memtable, range, this.#writeBehind.backlogBytes);
+    return mergedSize(this, this.inner, this.#memtable, range, this.#writeBehind.backlogBytes(range.family));
   }
 
   /** Leaves one small file, and the files that later writes fill. Live log entries move to the base. */
@@ -290,13 +295,16 @@ export class JournaledEngine extends EngineWrapper {
     if (this.#lagTimer === undefined) this.#limitLag();
   }
 
-  /** Expedites the rows written so far if they still wait after `lagMsMax`. On a busy node they never do. */
+  /** Expedites the rows written so far if they still wait after `lagMsMax`, unless the node is busy. */
   #limitLag(): void {
     const position = this.#journal.head;
     this.#lagTimer = this.#clock.after(lagMsMax, () => {
       this.#lagTimer = undefined;
-      if (this.#failed || this.#memtable.rows.size === 0) return;
-      if (this.#journal.head > position) this.#limitLag();
+      const { rows, userRows } = this.#memtable;
+      if (this.#failed || rows.size + userRows.size === 0) return;
+      const writtenBytes = this.#journal.head - position;
+      if (writtenBytes > 0) this.#limitLag();
+      if (writtenBytes >= this.#busyBytesMin) return;
       this.#writeBehind.catchUp({ withStates: false, retireBefore: 0, done: () => {} }, position);
     });
   }

@@ -1,6 +1,7 @@
 import type { Family, Range } from "../contract/engine.ts";
 import { keyBytes, keyText } from "../rows/key-text.ts";
 import { type Change, inOrder, overlaid } from "../rows/merged-rows.ts";
+import { DeletionRuns } from "./deletion-runs.ts";
 import type { Journal } from "./journal.ts";
 import { type LogRows, readLogKey, writeLogKey } from "./log-rows.ts";
 import type { Page } from "./records.ts";
@@ -20,39 +21,39 @@ import {
 import { SortedRowIndex } from "./sorted-rows.ts";
 import { isStateKey, mayHaveStates } from "./state-keys.ts";
 
-/** This many deletes expedite write-behind: until then, scans of the base walk over the deleted rows. */
-export const deletionsMax = 256;
-/** The runs of deletes in the largest slice of a range delete. */
-const waitingRunsMax = 4;
-
 /**
  * Indexes everything that is newer than the base: ordinary rows that still have to be written there, and log
  * entries, which stay in the journal. It stores only positions; the bytes are in the journal.
  */
 export class Memtable {
   readonly logs: LogRows;
-  /** Ordinary rows, except group state rows. */
+  /** Ordinary rows, except user rows and group state rows. */
   readonly rows: RowTable;
+  readonly deletions: DeletionRuns = new DeletionRuns();
+  /** The family `data`, whose rows stay longer while they are often overwritten. */
+  readonly userRows: RowTable;
+  readonly userDeletions: DeletionRuns = new DeletionRuns();
   /** Group state rows stay longer, so they have their own table, which scans of other rows skip. */
   readonly states: RowTable;
   readonly reader: RowReader;
   readonly #sortedRows: SortedRowIndex;
+  readonly #sortedUserRows: SortedRowIndex;
   readonly #sortedStates: SortedRowIndex;
-  /** The end of each run of `deletionsMax` deletes that has not reached the base, ascending. */
-  readonly #runEnds: number[] = [];
-  #deletions = 0;
 
   constructor(journal: Journal, logs: LogRows, hashBasis: number, onDamage?: (reason: string) => void) {
     this.logs = logs;
     this.rows = new RowTable(journal.tail, hashBasis);
+    this.userRows = new RowTable(journal.tail, hashBasis);
     this.states = new RowTable(journal.tail, hashBasis);
     this.#sortedRows = new SortedRowIndex(this.rows, journal.tail);
+    this.#sortedUserRows = new SortedRowIndex(this.userRows, journal.tail);
     this.#sortedStates = new SortedRowIndex(this.states, journal.tail);
     this.reader = new RowReader(journal, onDamage);
   }
 
   /** Returns the table for the ordinary row whose key is the `length` bytes at `at`. */
   tableOf(family: Family, bytes: Uint8Array, at: number, length: number): RowTable {
+    if (family === "data") return this.userRows;
     return isStateKey(family, bytes, at, length) ? this.states : this.rows;
   }
 
@@ -72,22 +73,8 @@ export class Memtable {
     }
     const table = this.tableOf(family, page.bytes, at + rowHeaderBytes, length);
     table.set(table.hash(kind, page.bytes, at + rowHeaderBytes, length), page, at, position);
-    if (!deletes || table === this.states) return;
-    this.#deletions += 1;
-    if (this.#deletions < deletionsMax) return;
-    this.#deletions = 0;
-    this.#runEnds.push(position);
-  }
-
-  /**
-   * The position up to which rows should go to the base now, without the usual lag. It covers one run of
-   * deletes unless many wait, so that requests are served between the runs of a range delete's slice (R90).
-   * @param inBaseTo - the rows before this position have reached the base
-   */
-  expediteTo(inBaseTo: number): number | undefined {
-    const ends = this.#runEnds;
-    ends.splice(0, ends.findLastIndex((end) => end <= inBaseTo) + 1);
-    return ends.at(-waitingRunsMax) ?? ends[0];
+    if (deletes && table === this.userRows) this.userDeletions.add(position);
+    else if (deletes && table === this.rows) this.deletions.add(position);
   }
 
   /** The value, null if the key is known to be absent, or undefined if the caller must read the base. */
@@ -108,7 +95,7 @@ export class Memtable {
    * Valid until the next write.
    */
   changes(range: Range, reverse: boolean): Iterable<Change> | undefined {
-    const ordinary = this.ordinary(range);
+    const ordinary = this.positions(range).map((position) => this.changeAt(position));
     const ordered = inOrder(ordinary, reverse);
     const none = ordinary.length === 0;
     if (range.family !== "raft") return none ? undefined : ordered;
@@ -118,18 +105,18 @@ export class Memtable {
     return overlaid(ordered, resumed(first.value, entries), reverse);
   }
 
-  /** Returns the changes of ordinary rows and the deletes of log entries in the base, unordered. */
-  ordinary(range: Range): SizedChange[] {
-    const rows = this.#changesIn(this.#sortedRows, range);
-    return mayHaveStates(range) ? rows.concat(this.#changesIn(this.#sortedStates, range)) : rows;
+  /** Returns the positions of ordinary rows and of the deletes of log entries in the base, unordered. */
+  positions(range: Range): number[] {
+    if (range.family === "data") return this.#sortedUserRows.positions(range);
+    const rows = this.#sortedRows.positions(range);
+    return mayHaveStates(range) ? rows.concat(this.#sortedStates.positions(range)) : rows;
   }
 
-  #changesIn(rows: SortedRowIndex, range: Range): SizedChange[] {
-    return rows.positions(range).map((position) => {
-      const { page, at } = this.reader.find(position);
-      const bytes = isDeletion(kindAt(page, at)) ? undefined : rowEnd(page, at) - at - rowHeaderBytes;
-      return new SizedChange(keyTextAt(page, at), () => this.#value(position), bytes);
-    });
+  /** @param position - a result of `positions` */
+  changeAt(position: number): SizedChange {
+    const { page, at } = this.reader.find(position);
+    const bytes = isDeletion(kindAt(page, at)) ? undefined : rowEnd(page, at) - at - rowHeaderBytes;
+    return new SizedChange(keyTextAt(page, at), () => this.#value(position), bytes);
   }
 
   *#entries(range: Range, reverse: boolean): Generator<Change> {

@@ -1,7 +1,8 @@
 import type { Engine, Range, RangeSize } from "../contract/engine.ts";
 import { missed } from "../contract/fetch.ts";
 import { countedRowsMax, countedSize } from "../rows/counted-size.ts";
-import { deletionsMax, type Memtable } from "./memtable.ts";
+import { deletionsMax } from "./deletion-runs.ts";
+import type { Memtable } from "./memtable.ts";
 import { rowEnd, rowHeaderBytes } from "./rows.ts";
 import { mayHaveStates } from "./state-keys.ts";
 
@@ -28,10 +29,10 @@ export function mergedSize(
   const mayWaitLonger = range.family === "raft" || mayHaveStates(range);
   if (!mayWaitLonger && estimate.bytes >= negligibleTimes * backlogBytes) return estimate;
   const entries = range.family === "raft" ? entriesSize(memtable, range) : { bytes: 0, keys: 0 };
-  const changes = memtable.ordinary(range);
+  const changes = memtable.positions(range);
   if (changes.length === 0)
     return { bytes: estimate.bytes + entries.bytes, keys: estimate.keys + entries.keys };
-  const compared = sample(changes, comparedMax);
+  const compared = sample(changes, comparedMax).map((position) => memtable.changeAt(position));
   const scale = changes.length / compared.length;
   const rowFetch = base.fetches.begin();
   const meanBytes = estimate.bytes / Math.max(1, estimate.keys);
@@ -46,7 +47,8 @@ export function mergedSize(
   // Count a range that seems small, or much smaller than its changes. A count walks over the base's
   // tombstones, so it runs only with more than `deletionsMax` pending deletes, which an idle node never has.
   const seemsSmall = scale > 1 && keys < Math.max(countedRowsMax, changes.length / 8);
-  if (seemsSmall && changes.filter((change) => change.bytes === undefined).length > deletionsMax) {
+  const isDelete = (position: number): boolean => memtable.changeAt(position).bytes === undefined;
+  if (seemsSmall && changes.filter(isDelete).length > deletionsMax) {
     const { finished, ...counted } = countedSize(engine, range);
     if (finished) return counted;
   }

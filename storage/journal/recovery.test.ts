@@ -17,6 +17,7 @@ const limits = {
   chunkBytes: 4096,
   lagBytes: mebibyte,
   stateLagBytes: mebibyte,
+  hotLagBytes: mebibyte,
 };
 
 function open(disk: MemoryDisk, clock: VirtualClock = new VirtualClock()): Engine {

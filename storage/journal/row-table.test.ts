@@ -68,3 +68,17 @@ it("tells keys apart whose hashes collide", () => {
   }
   expect(keys.map((key) => table.find(1, key, 0, key.length))).toEqual([24, 48, 72]);
 });
+
+it("shrinks as its rows leave, and still finds the others", () => {
+  const tail = new Tail(2 ** 18);
+  const table = new RowTable(tail, 1);
+  const chunk = tail.reserve(0, 0, 2 ** 18);
+  const positions = Array.from({ length: 5000 }, (_, row) => 24 + 16 * row);
+  for (const at of positions) {
+    writeRow(chunk, at, "data", Buffer.from(String(at)), undefined);
+    table.set(table.hashOfRow(chunk, at), chunk, at, at);
+  }
+  for (const at of positions.slice(10)) table.delete(table.hashOfRow(chunk, at), at);
+  expect(table.capacity).toBe(1024);
+  expect(positions.filter((at) => table.holds(at))).toEqual(positions.slice(0, 10));
+});

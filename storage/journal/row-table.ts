@@ -5,6 +5,8 @@ import { familyCode, keyBytesAt, kindAt, rowHeaderBytes } from "./rows.ts";
 import type { Tail } from "./tail.ts";
 
 const slotsMin = 1 << 10;
+/** A sparser table shrinks, because a search by range visits every slot. */
+const slotsPerRowMax = 16;
 
 /**
  * Maps each key to the position of its newest change in the tail. It is an open-addressing hash table with
@@ -20,6 +22,8 @@ export class RowTable {
   #size = 0;
   /** The number of rows that were ever set. */
   writes = 0;
+  /** The number of those that replaced a row of the table. */
+  overwrites = 0;
   #written: number[] | undefined;
   #writtenMax = 0;
 
@@ -96,9 +100,9 @@ export class RowTable {
     this.writes += 1;
     if (this.#written !== undefined && this.#written.push(position) > this.#writtenMax)
       this.#written = undefined;
-    if (!isNew) return;
-    this.#size += 1;
-    if (2 * this.#size > this.#mask) this.#grow();
+    if (isNew) this.#size += 1;
+    else this.overwrites += 1;
+    if (2 * this.#size > this.#mask) this.#resize(2 * this.capacity);
   }
 
   /** Removes the row at `position`. Returns false if a newer row of its key has replaced it. */
@@ -119,6 +123,7 @@ export class RowTable {
       gap = slot;
     }
     slots[2 * gap + 1] = 0;
+    if (this.capacity > slotsMin && slotsPerRowMax * this.#size < mask) this.#resize(this.capacity / 2);
     return true;
   }
 
@@ -160,10 +165,10 @@ export class RowTable {
     return true;
   }
 
-  #grow(): void {
+  #resize(capacity: number): void {
     const old = this.#slots;
-    this.#slots = new Float64Array(2 * old.length);
-    this.#mask = old.length - 1;
+    this.#slots = new Float64Array(2 * capacity);
+    this.#mask = capacity - 1;
     for (let at = 0; at < old.length; at += 2) {
       if (old[at + 1] === 0) continue;
       let slot = ((old[at] as number) >>> 2) & this.#mask;

@@ -11,7 +11,14 @@ import { JournaledEngine } from "./journaled-engine.ts";
 import { RowTable } from "./row-table.ts";
 
 /** Some rows reach the base, and others are only in the journal. */
-const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256, stateLagBytes: 1536 };
+const limits = {
+  fileBytes: 2048,
+  journalBytes: 6144,
+  chunkBytes: 1024,
+  lagBytes: 256,
+  stateLagBytes: 1536,
+  hotLagBytes: 1536,
+};
 
 /** State rows, and other rows on both sides of them. */
 const tag = fc.constantFrom(

@@ -1,7 +1,8 @@
 import { type Cancel, type Clock, invariant } from "#runtime";
-import type { Batch, Engine, WritePressure } from "../contract/engine.ts";
+import type { Batch, Engine, Family, WritePressure } from "../contract/engine.ts";
 import type { JournalLimits } from "../limits/journal.ts";
 import { pressureOf } from "../limits/write-pressure.ts";
+import { HotRows } from "./hot-rows.ts";
 import type { Journal } from "./journal.ts";
 import { type LogRow, writeLogKey } from "./log-rows.ts";
 import type { Memtable } from "./memtable.ts";
@@ -16,6 +17,9 @@ const entriesMin = 64;
 const bytesPerEntry = 64;
 /** More state rows than this get the shorter lag, because a scan for one group's state visits them all. */
 const statesMax = 8192;
+
+/** User rows wait for at most this share of the journal, so that files can be reused in time (R36). */
+const hotShareMax = 1 / 4;
 
 /** While a goal waits, a step moves at least this many log entries, unless they exceed `goalBytesMax`. */
 const goalEntries = 1024;
@@ -63,6 +67,8 @@ export class WriteBehind {
   readonly #limits: JournalLimits;
   readonly #onError: (error: Error) => void;
   readonly #rows: RowWalk;
+  readonly #userRows: RowWalk;
+  readonly #hot: HotRows;
   readonly #states: RowWalk;
   readonly #clock: Clock;
   /** The open goals, oldest first. Each covers the rows before its position. */
@@ -91,19 +97,22 @@ export class WriteBehind {
     this.#onError = options.onError;
     this.#durable = journal.durable;
     this.#rows = new RowWalk(journal.tail, memtable, memtable.rows, journal.head);
+    this.#userRows = new RowWalk(journal.tail, memtable, memtable.userRows, journal.head);
+    this.#hot = new HotRows(memtable.userRows);
     this.#states = new RowWalk(journal.tail, memtable, memtable.states, journal.head);
   }
 
-  /** The journal bytes that may hold rows, other than state rows, that have not reached the base. */
-  get backlogBytes(): number {
-    return this.#journal.head - this.#rows.position;
+  /** The journal bytes that may hold rows of a family, except state rows, that have not reached the base. */
+  backlogBytes(family: Family): number {
+    return this.#journal.head - (family === "data" ? this.#userRows : this.#rows).position;
   }
 
   /** The pressure of the base, with the backlog that its stall has caused. */
   get pressure(): WritePressure {
     const pressure = pressureOf(this.#base);
     if (!this.#isBehind) return pressure;
-    const { backlogBytes } = this;
+    // User rows are written first, so the other rows are behind whenever they are, apart from their lag.
+    const backlogBytes = this.#journal.head - this.#rows.position;
     const isFull = backlogBytes >= backlogInLags * this.#limits.stateLagBytes;
     return { ...pressure, backlogBytes, isFull, bytesPerS: isFull ? 0 : pressure.bytesPerS };
   }
@@ -124,6 +133,11 @@ export class WriteBehind {
     return () => void this.#holds.splice(this.#holds.indexOf(position), 1);
   }
 
+  /** Ends the long lag of the rows that a scan of `family` has had to merge. */
+  noteScan(family: Family): void {
+    if (family === "data") this.#hot.noteScan(this.#journal.head);
+  }
+
   stop(): void {
     this.#stopped = true;
     this.#cancelStep?.();
@@ -135,13 +149,17 @@ export class WriteBehind {
     const [goal] = this.#goals;
     const { durable, head } = this.#journal;
     const { lagBytes } = this.#limits;
-    const { states } = this.#memtable;
-    const expediteTo = this.#memtable.expediteTo(this.#rows.position) ?? 0;
+    const { states, deletions, userDeletions } = this.#memtable;
     const newBytes = durable - this.#durable;
     this.#durable = durable;
     const stateLagBytes = states.size > statesMax ? lagBytes : this.#limits.stateLagBytes;
-    const rowsTo = Math.max(expediteTo, goal?.position ?? 0);
+    const goalTo = goal?.position ?? 0;
+    const userRowsTo = Math.max(userDeletions.expediteTo(this.#userRows.position) ?? 0, goalTo);
+    const rowsTo = Math.max(deletions.expediteTo(this.#rows.position) ?? 0, goalTo);
     const statesTo = goal?.withStates === true ? goal.position : 0;
+    const hotLagBytes = Math.min(this.#limits.hotLagBytes, hotShareMax * this.#bytesMax());
+    const heldFrom = Math.max(head - hotLagBytes, this.#hot.heldFrom());
+    this.#advance(this.#userRows, Math.min(head - lagBytes, heldFrom), userRowsTo, newBytes);
     this.#advance(this.#rows, head - lagBytes, rowsTo, newBytes);
     this.#advance(this.#states, head - stateLagBytes, statesTo, newBytes);
     if (this.#stopped) return;
@@ -175,8 +193,13 @@ export class WriteBehind {
     const journal = this.#journal;
     // A goal starts a flush or compaction, which would wait out the stall on a thread that syncs need.
     if (!this.#mayWrite()) return this.#stepAfter(stallPollMs);
-    const expediteTo = this.#memtable.expediteTo(this.#rows.position);
-    if (this.#isBehind || (expediteTo !== undefined && expediteTo <= journal.durable)) this.#stepAfter(0);
+    const { deletions, userDeletions } = this.#memtable;
+    const runEnds = [
+      deletions.expediteTo(this.#rows.position),
+      userDeletions.expediteTo(this.#userRows.position),
+    ];
+    if (this.#isBehind || runEnds.some((end) => end !== undefined && end <= journal.durable))
+      this.#stepAfter(0);
     while (!this.#stopped && this.#isFirstGoalReached()) this.#goals.shift()?.done();
     const [goal] = this.#goals;
     if (goal === undefined || this.#stopped) return;
@@ -188,7 +211,8 @@ export class WriteBehind {
   #isFirstGoalReached(): boolean {
     const [goal] = this.#goals;
     if (goal === undefined) return false;
-    if ((goal.withStates ? this.#inBaseTo : this.#rows.position) < goal.position) return false;
+    const rowsInBaseTo = Math.min(this.#rows.position, this.#userRows.position);
+    if ((goal.withStates ? this.#inBaseTo : rowsInBaseTo) < goal.position) return false;
     const { live, awaitsRecord, settled } = this.#journal;
     const { settleBefore = 0 } = goal;
     if (live.some(({ id }) => id.number >= settled && id.number < settleBefore)) return false;
@@ -199,7 +223,7 @@ export class WriteBehind {
 
   /** Every ordinary row before this position is in the base or superseded. */
   get #inBaseTo(): number {
-    return Math.min(this.#rows.position, this.#states.position);
+    return Math.min(this.#rows.position, this.#userRows.position, this.#states.position);
   }
 
   /**
@@ -232,8 +256,8 @@ export class WriteBehind {
       this.#whenSynced(() => journal.settle(passed.id.number + 1));
       return;
     }
-    const bytes = live.reduce((sum, { file }) => sum + file.bytes, 0);
-    const isDue = bytes > this.#bytesMax(bytes) || oldest.id.number < (this.#goals[0]?.retireBefore ?? 0);
+    const isDue =
+      journal.liveBytes > this.#bytesMax() || oldest.id.number < (this.#goals[0]?.retireBefore ?? 0);
     // The newest file stays, because the number of the next one follows from it.
     if (isDue && live.length > 1) this.#moving = this.#memtable.logs.before(oldest.end);
   }
@@ -243,13 +267,13 @@ export class WriteBehind {
    * are reused as early as possible, because failing to create one stops the node (R36). The disk is checked
    * once per file.
    */
-  #bytesMax(bytes: number): number {
+  #bytesMax(): number {
     const { journalBytes, fileBytes } = this.#limits;
     const file = this.#journal.newestNumber;
     if (file !== this.#cap.file) {
       const { freeBytes, totalBytes } = this.#base.diskSpace();
       const usualBytes = Math.min(journalBytes, Math.max(fileBytes, diskShareMax * totalBytes));
-      const canGrow = freeBytes >= usualBytes - bytes + fileBytes;
+      const canGrow = freeBytes >= usualBytes - this.#journal.liveBytes + fileBytes;
       this.#cap = { bytes: canGrow ? usualBytes : fileBytes, file };
     }
     return this.#cap.bytes;

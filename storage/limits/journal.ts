@@ -12,6 +12,8 @@ export interface JournalLimits {
   readonly lagBytes: number;
   /** The same for group state rows, which each of a thousand groups overwrites far less often. */
   readonly stateLagBytes: number;
+  /** The same for user rows, while a large share of them is overwritten within it. */
+  readonly hotLagBytes: number;
 }
 
 export const journalLimits: JournalLimits = {
@@ -20,4 +22,5 @@ export const journalLimits: JournalLimits = {
   chunkBytes: mebibyte,
   lagBytes: mebibyte / 4,
   stateLagBytes: 4 * mebibyte,
+  hotLagBytes: 16 * mebibyte,
 };

@@ -49,15 +49,16 @@ export function planMemory(budgetBytes: number = 512 * mebibyte, indexBytes = 0)
   );
   const storageBytes = totalBytes - Math.min(wholeMebibytes(indexBytes), indexBytesMax);
   const writeBufferBytes = wholeMebibytes(Math.min(0.3 * storageBytes, writeBufferBytesMax));
-  // The memtable holds the rows within the lag, and an index of the log entries in all files.
+  const stateLagBytes = wholeMebibytes(Math.min(journalLimits.stateLagBytes, budgetBytes / 128));
+  const hotLagBytes = wholeMebibytes(Math.min(journalLimits.hotLagBytes, totalBytes / 32));
+  // The memtable holds the rows within the longest lag, and an index of the log entries in all files.
   const journal = {
     ...journalLimits,
-    stateLagBytes: wholeMebibytes(Math.min(journalLimits.stateLagBytes, budgetBytes / 128)),
+    stateLagBytes,
+    hotLagBytes: Math.max(stateLagBytes, hotLagBytes),
     journalBytes: wholeMebibytes(Math.min(journalLimits.journalBytes, budgetBytes / 2)),
   };
-  const cacheBytes = wholeMebibytes(
-    storageBytes - writeBuffersMax * writeBufferBytes - journal.stateLagBytes,
-  );
+  const cacheBytes = wholeMebibytes(storageBytes - writeBuffersMax * writeBufferBytes - journal.hotLagBytes);
   const readerThreads = Math.min(
     Math.max(readers.min, Math.floor(budgetBytes / readers.budgetBytesEach)),
     readers.max,

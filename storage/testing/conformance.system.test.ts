@@ -18,7 +18,14 @@ import { MemoryFiles } from "./memory-files.ts";
 const logger = silentLogger;
 /** Small enough that rows pass through every stage. */
 const limits = {
-  journal: { fileBytes: 16_384, journalBytes: 65_536, chunkBytes: 4096, lagBytes: 2048, stateLagBytes: 8192 },
+  journal: {
+    fileBytes: 16_384,
+    journalBytes: 65_536,
+    chunkBytes: 4096,
+    lagBytes: 2048,
+    stateLagBytes: 8192,
+    hotLagBytes: 8192,
+  },
   cache: { bytes: 4096, rows: 16 },
   reclaim: reclaimLimits,
 };

@@ -22,6 +22,7 @@ const stackLimits = {
     chunkBytes: 4096,
     lagBytes: 512,
     stateLagBytes: 8192,
+    hotLagBytes: 8192,
   },
   cache: { bytes: 4096, rows: 16 },
   reclaim: {
