@@ -14,13 +14,18 @@ const limits = {
   journalBytes: 6144,
   chunkBytes: 1024,
   lagBytes: 256,
-  stateLagBytes: 1024,
+  stateLagBytes: 1536,
   hotLagBytes: 1536,
 };
 
 function open(disk: MemoryDisk, clock: VirtualClock, random: Random): Engine {
   const base = openMemory(disk, { clock });
-  return new JournaledEngine(base, { files: new MemoryFiles(disk, clock), clock, random, limits });
+  // Either kind of long lag must keep a file from being settled.
+  const shortened = random.chance(0.5)
+    ? { stateLagBytes: limits.lagBytes }
+    : { hotLagBytes: limits.lagBytes };
+  const files = new MemoryFiles(disk, clock);
+  return new JournaledEngine(base, { files, clock, random, limits: { ...limits, ...shortened } });
 }
 
 /** All rows by family and key, as text. */
