@@ -1,4 +1,6 @@
 /** The commands of one Redis connection take effect in their order (R133). */
+import { once } from "node:events";
+import { connect } from "node:net";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import { type CommitStep, extents, type TxnOp, txnOpsMax } from "#proto";
 import { TenantCluster } from "../testing/tenants.ts";
@@ -112,6 +114,27 @@ it("R133: a batch shares its first round with the last one of the batch before i
   });
   await cluster.redis(...alternating(txnOpsMax + 4, (key) => `INCR ${key}`, "o"));
   expect(events.join(" ")).toBe("prepare done decide done finish prepare done done decide done finish done");
+});
+
+it("a busy process runs a transaction only if that saves log commands", async () => {
+  const held: (() => void)[] = [];
+  const execute = router.execute.bind(router);
+  const allHeld = Promise.withResolvers<void>();
+  const spy = vi.spyOn(router, "execute").mockImplementation((intent, done) => {
+    if (held.push(() => execute(intent, done)) === 16) allHeld.resolve();
+  });
+  const others = Array.from({ length: 16 }, () => connect(cluster.redisPort, "127.0.0.1"));
+  for (const socket of others) socket.resume().end("AUTH secret\r\nSET busy 1\r\n");
+  const closed = others.map((socket) => once(socket, "close"));
+  await cluster.settled(allHeld.promise);
+  spy.mockRestore();
+  const { crossShardTxns } = router.stats;
+  await cluster.redis(...alternating(5, (key) => `INCR ${key}`, "busy"));
+  expect(router.stats.crossShardTxns).toBe(crossShardTxns);
+  await cluster.redis(...alternating(6, (key) => `INCR ${key}`, "busy"));
+  expect(router.stats.crossShardTxns).toBe(crossShardTxns + 1);
+  for (const release of held) release();
+  await cluster.settled(Promise.all(closed));
 });
 
 it("R133: commands that keep meeting locks go shard by shard after three tries", async () => {

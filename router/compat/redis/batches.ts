@@ -18,6 +18,13 @@ import type { Operation } from "./pending-command.ts";
 const batchBytesMax = 256 * 1024;
 /** The rounds of a two-phase commit. Commands that visit no more shards than that gain nothing from it. */
 const commitRounds = 3;
+/**
+ * With this many batches in flight, the rounds of different connections share their turns and syncs, so the
+ * number of log commands limits the rate, and the number of rounds does not.
+ */
+const busyBatches = 16;
+/** A shard's part of a transaction costs about as much as this many plain log commands. */
+const partCost = 3;
 
 export interface BatchRules {
   /** The shard of a key, according to the route cache. */
@@ -45,12 +52,14 @@ function* fitting(waiting: Iterable<Operation>, opsMax: number, mayRead: boolean
  * A transaction has one version and one watch event for each key, so the batch ends before a second write of
  * a key.
  * @param readsSmallValues - gets without a write may skip the admission of their replies' memory (R41)
+ * @param batchesInFlight - of all connections of the process
  * @returns undefined if the operations go shard by shard
  */
 export function batchAcrossShards(
   waiting: Iterable<Operation>,
   { shardOf, mayRead }: BatchRules,
   readsSmallValues: boolean,
+  batchesInFlight: number,
 ): Operation[] | undefined {
   const batch: Operation[] = [];
   const shards: GroupId[] = [];
@@ -74,8 +83,9 @@ export function batchAcrossShards(
   if (written.size === 0 && !readsSmallValues) return undefined;
   // More gets would take the log even if none of their keys changes (R88).
   const count = written.size === 0 ? validatedKeysMax : batch.length;
-  const visits = shards.slice(0, count).filter((shard, at) => shard !== shards[at - 1]).length;
-  return visits > commitRounds ? batch.slice(0, count) : undefined;
+  const visited = shards.slice(0, count).filter((shard, at) => shard !== shards[at - 1]);
+  if (batchesInFlight >= busyBatches && visited.length < partCost * new Set(visited).size) return undefined;
+  return visited.length > commitRounds ? batch.slice(0, count) : undefined;
 }
 
 /** Whether one batch writes a key that the other uses, so that it would meet the other's locks. */

@@ -27,6 +27,8 @@ export interface CommandQueueOptions {
   readonly limits: () => HttpLimits;
   /** Accounts for the memory held for clients: incomplete commands, commands in flight and unread replies. */
   readonly unread: UnreadResponses;
+  /** Counts the batches of all connections of the process. */
+  readonly batches: { inFlight: number };
   /** The shard of a key, according to the route cache. */
   shardOf(key: Uint8Array): GroupId | undefined;
   /** Sends operations in one request. `done` is called once for each. */
@@ -116,10 +118,12 @@ export class CommandQueue {
     const step = this.#next;
     if (step === undefined) return false;
     const isIdle = this.#reads.count === 0;
-    const { shardOf, limits } = this.#options;
+    const { shardOf, limits, batches } = this.#options;
     const rules = { shardOf, mayRead: this.#mayRead };
     const maySpan = isIdle && this.#front.length + this.#back.length > 1;
-    const across = maySpan ? batchAcrossShards(this.#operations(), rules, this.#reads.areSmall) : undefined;
+    const across = maySpan
+      ? batchAcrossShards(this.#operations(), rules, this.#reads.areSmall, batches.inFlight)
+      : undefined;
     if (this.#finishing.values().some((earlier) => across === undefined || conflict(earlier, across)))
       return false;
     if (across !== undefined) this.#sendAcrossShards(across);
@@ -195,10 +199,14 @@ export class CommandQueue {
     for (const operation of batch) if (this.#next === operation) this.#front.pop();
     const outcomes: OpResult[] = new Array(batch.length);
     let open = batch.length;
-    this.#options.perform(request, (outcome, index) => {
+    const { perform, batches } = this.#options;
+    batches.inFlight += 1;
+    perform(request, (outcome, index) => {
       outcomes[index] = outcome;
       open -= 1;
-      if (open === 0) done(outcomes);
+      if (open > 0) return;
+      batches.inFlight -= 1;
+      done(outcomes);
     });
   }
 

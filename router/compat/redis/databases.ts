@@ -44,6 +44,8 @@ export function keyspaceOf(database: number): string {
 
 /** Maps databases to keyspaces. Database 0 is `default`; the others are created by their first write. */
 export class Databases {
+  /** The batches that the connections of this process have in flight. */
+  readonly batches: { inFlight: number } = { inFlight: 0 };
   readonly #router: DatabaseRouter;
   readonly #services: DatabaseServices;
   /** The keyspaces being created, with the callbacks that wait for each. */

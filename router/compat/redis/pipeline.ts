@@ -73,6 +73,7 @@ export class Pipeline {
       clock,
       limits,
       unread,
+      batches: databases.batches,
       shardOf: this.#shardOf,
       perform: (request, done) => {
         const { database, freshness: chosen, attribution, isAuthenticated } = choice();
