@@ -3,6 +3,7 @@ import { groupRow, metaTags, noBytes } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
 import type { Batch, Done, Engine, WriteOptions } from "../contract/engine.ts";
 import { EngineWrapper } from "../contract/engine-wrapper.ts";
+import { keyText } from "../rows/key-text.ts";
 import { changesOf } from "../rows/op-batch.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
@@ -64,7 +65,7 @@ class Fixture {
 }
 
 function rowsOf(engine: Engine): string[] {
-  return engine.scan(userRows, { limit: 10_000 }).rows.map((row) => Buffer.from(row).toHex());
+  return engine.scan(userRows, { limit: 10_000 }).rows.map((row) => keyText(row));
 }
 
 it("few writes of often overwritten keys reach the base, and all their rows once the node is idle", () => {
@@ -88,10 +89,13 @@ it("the long lag ends when the overwrites end", () => {
   expect(fixture.drain()).toBeLessThan(250);
 });
 
-it("rows keep the short lag while they are scanned", () => {
+it.each<[string, (engine: Engine) => void]>([
+  ["scans", (engine) => engine.scan(userRows, { limit: 1 })],
+  ["cursors", (engine) => engine.cursor([userRows]).close()],
+])("rows keep the short lag while %s read them", (_, read) => {
   const fixture = new Fixture();
   fixture.put(10_000, 1000);
-  fixture.put(4000, 1000, () => fixture.engine.scan(userRows, { limit: 1 }));
+  fixture.put(4000, 1000, () => read(fixture.engine));
   expect(fixture.drain()).toBeLessThan(250);
 });
 

@@ -143,6 +143,7 @@ export class JournaledEngine extends EngineWrapper {
 
   override cursor(ranges: readonly Range[], opened?: () => void): RangeCursor {
     this.#mustNotBeClosed();
+    for (const { family } of ranges) this.#writeBehind.noteScan(family);
     const merged = ranges.map((range) => ({
       family: range.family,
       base: this.inner.cursor([range], this.#writeBehind.holdLaterRows()),
