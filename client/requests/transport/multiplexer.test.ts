@@ -61,7 +61,7 @@ describe("concurrent calls", () => {
     },
   );
 
-  it("share requests once a slow node has many in flight, and wait for at most 25 ms", async () => {
+  it("share requests once a slow node has many in flight, and wait for at most 100 ms", async () => {
     const f = new ClientFixture({ retry: false, leaderRouting: false });
     f.answer = () => ({ ...(problem(503, "unavailable") as object), afterMs: 2_000 });
     const putAt = (ms: number): Promise<unknown> =>
@@ -70,8 +70,25 @@ describe("concurrent calls", () => {
     const sentMs = f.received.map(({ atMs }) => atMs);
     expect(sentMs.slice(0, 9)).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8]);
     expect(sentMs.length).toBeLessThan(60);
-    expect(Math.max(...sentMs.slice(1).map((ms, i) => ms - (sentMs[i] ?? 0)))).toBe(25);
+    expect(Math.max(...sentMs.slice(1).map((ms, i) => ms - (sentMs[i] ?? 0)))).toBe(100);
   });
+
+  it.each([
+    { calls: 3, waitMs: 0 },
+    { calls: 30, waitMs: 59 },
+    { calls: 200, waitMs: 99 },
+  ])(
+    "hold a later call for 2 ms each, and at most 100 ms, while none has a response: %o",
+    async ({ calls, waitMs }) => {
+      const f = new ClientFixture({ retry: false, leaderRouting: false });
+      f.answer = () => ({ ...(problem(503, "unavailable") as object), afterMs: 2_000 });
+      const later = new Promise<void>((go) => f.after(1, go)).then(() => f.kv.put("later", 1));
+      await f.settle(
+        Promise.allSettled([...Array.from({ length: calls }, (_, i) => f.kv.put(`a${i}`, 1)), later]),
+      );
+      expect(f.received.map(({ atMs }) => atMs)).toEqual([0, 1 + waitMs]);
+    },
+  );
 
   it.each([
     { limit: 100, requests: 1 },

@@ -32,12 +32,14 @@ const plainMs = 30_000;
  */
 const holdingMin = 4;
 const holdMsPerAttempt = 2;
-const holdMsMax = 25;
+/** It exceeds the response time of a saturated cluster, which is when small requests cost the most. */
+const holdMsMax = 100;
 /**
  * With this many requests in flight, each further one holds back later attempts too, for longer the more
  * there are. Each request takes a connection, and a slow node would otherwise get one for every call.
  */
 const flightsFreeMax = 8;
+const surplusHoldMsMax = 25;
 /** How long the end of a response may take after its last frame. */
 const endMs = 1_000;
 
@@ -178,8 +180,8 @@ export class Multiplexer {
   #holdMsOf(attempts: number): number {
     const canShare = this.#options.seams.nowMs() >= this.#plainUntilMs;
     const surplus = canShare ? this.#flights - flightsFreeMax : 0;
-    const weight = Math.max(attempts < holdingMin ? 0 : attempts, surplus);
-    return Math.min(holdMsMax, holdMsPerAttempt * weight);
+    const sizeMs = attempts < holdingMin ? 0 : Math.min(holdMsMax, holdMsPerAttempt * attempts);
+    return Math.max(sizeMs, Math.min(surplusHoldMsMax, holdMsPerAttempt * surplus));
   }
 
   #hold(flight: Flight, holdMs: number): void {
