@@ -49,9 +49,9 @@ interface TickParts {
 }
 
 /**
- * Periodic work. The timer only sets a flag; the turn evaluates timeouts after the socket poll (R15). While no
- * deadline precedes its next heartbeat, a node *rests*: it ticks only in the wake-up of each heartbeat, and
- * then passes the omitted ticks to its groups together (R143).
+ * Periodic work. The timer only sets a flag; the turn evaluates timeouts after the socket poll (R15). While
+ * no deadline precedes its next heartbeat, a node *rests*: it ticks only in the wake-up of each heartbeat,
+ * and then passes the omitted ticks to its groups together (R143).
  */
 export class Ticks {
   readonly #parts: TickParts;
@@ -121,11 +121,9 @@ export class Ticks {
     const isSteady =
       core.role === "leader" ? quiescence.isOnlyWriting && core.isReplicating : core.leader !== 0;
     if (!isSteady) return Number.NEGATIVE_INFINITY;
-    const contactMs = Math.max(
-      core.role === "leader" ? core.confirmedMs : core.contactMs,
-      quiescence.sinceMs,
-    );
-    return Math.min(reads.retryDueMs, contactMs + this.#parts.timing.electionMinMs);
+    const contactMs = core.role === "leader" ? core.confirmedMs : core.contactMs;
+    const timeoutMs = Math.max(contactMs, quiescence.sinceMs) + this.#parts.timing.electionMinMs;
+    return Math.min(reads.retryDueMs, timeoutMs);
   }
 
   wake(): void {
@@ -144,9 +142,9 @@ export class Ticks {
   }
 
   #onTimer(dueMs: number): void {
-    const { clock, scheduler, timing } = this.#parts;
+    const { clock, liveness, scheduler, timing } = this.#parts;
     this.#dueMs ??= dueMs;
-    this.#schedule(this.#parts.liveness.isResting ? untilNextMultiple(clock, this.#restMs) : timing.tickMs);
+    this.#schedule(liveness.isResting ? untilNextMultiple(clock, this.#restMs) : timing.tickMs);
     scheduler.schedule();
   }
 
@@ -230,9 +228,9 @@ export class Ticks {
    * this turn sends them to the other. The request to quiesce follows, so heartbeats would add nothing.
    */
   #isFinishing(group: Group, nowMs: number): boolean {
+    if (!this.#parts.liveness.isResting || group.role !== "leader") return false;
     const hasJustWoken = group.quiescence.sinceMs > (this.#restedSinceMs ?? nowMs);
-    const isResting = this.#parts.liveness.isResting && this.#deadlineOf(group) >= nowMs + this.#horizonMs;
-    return group.role === "leader" && hasJustWoken && isResting;
+    return hasJustWoken && this.#deadlineOf(group) >= nowMs + this.#horizonMs;
   }
 
   /** Groups take only one of this many ticks, which lengthens their timeouts on slow links (R144). */
