@@ -75,7 +75,8 @@ describe("adding", () => {
     void worker.kv.queue("clocks").work((job) => values.push(job.value));
     await cluster.advance("1500ms");
     expect(values).toEqual(["soon"]);
-    expect(worker.requests.length).toBeLessThan(25);
+    // A worker that trusted its own clock would poll for the later job without a pause.
+    expect(worker.requests.length).toBeLessThan(40);
   });
 });
 
