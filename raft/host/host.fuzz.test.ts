@@ -2,8 +2,8 @@ import { describe, expect, it } from "vitest";
 import { type FuzzReport, HostFuzz } from "./testing/fuzz.ts";
 
 const fixed = process.env["SEED"];
-// Seed 15 drops proposals. That is rare, because a group without a leader ends them first (R111).
-const seeds = fixed === undefined ? [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 15] : [Number(fixed)];
+// Seed 24 drops proposals. That is rare, because a group without a leader ends them first (R111).
+const seeds = fixed === undefined ? [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 24] : [Number(fixed)];
 const steps = 800;
 
 describe("hosts with many groups under random faults", () => {
