@@ -118,7 +118,7 @@ it("--memory reaches each node and sizes its caches, whose misses are counted", 
     );
   const [row, block] = ['{cache="row"}', '{cache="block"}'];
   expect(metric("memory_budget_bytes")).toBe(2 ** 30);
-  expect(metric("cache_capacity_bytes", row) + metric("cache_capacity_bytes", block)).toBe(184 * 2 ** 20);
+  expect(metric("cache_capacity_bytes", row) + metric("cache_capacity_bytes", block)).toBe(174 * 2 ** 20);
   expect(metric("cache_misses_total", row)).toBeGreaterThan(0);
   expect(metric("cache_hits_total", block)).toBeGreaterThanOrEqual(0);
 });
