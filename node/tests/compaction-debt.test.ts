@@ -95,8 +95,13 @@ describe("compaction debt (R102)", { tags: ["slow"] }, () => {
     const { host } = cluster.node(leader);
     const isLimited = (): boolean => host.groups().some((group) => host.writeLimit(group) !== undefined);
     cluster.disk(follower).faults.slowTables = slow;
-    load(70);
+    load(90);
     expect(isLimited()).toBe(true);
+    // R143: the follower does not rest, so each of its two peers gets ten heartbeats a second.
+    const { stats } = cluster.node(follower).mesh;
+    const before = stats.heartbeatsSent;
+    cluster.run(300);
+    expect(stats.heartbeatsSent - before).toBeGreaterThanOrEqual(6);
     // Keeps the disk alive, because this fixture cannot stop the timers of its store.
     cluster.node(follower).kill();
     cluster.until("the limit is lifted", () => !isLimited());

@@ -150,10 +150,12 @@ export class Ticks {
 
   /** Rests unless the node is busy, or a group's deadline or a peer's suspicion could be found late. */
   #planNext(nowMs: number): void {
-    const { liveness, scheduler, quiescing } = this.#parts;
+    const { health, liveness, scheduler, quiescing } = this.#parts;
     const isDue = (group: Group): boolean => this.#deadlineOf(group) < nowMs + this.#horizonMs;
     const needsTicks =
       this.#idle.take(nowMs) < idleShareMin ||
+      // The heartbeats carry the rate of writes that the store accepts (R102).
+      Number.isFinite(health.writeBytesPerS) ||
       !liveness.arePeersLiveFor(this.#horizonMs) ||
       scheduler.active.values().some(isDue) ||
       quiescing.reading.some(isDue);
